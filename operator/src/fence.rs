@@ -3,17 +3,13 @@
 //! It asks the operators of its member whether the pod may run, and ends the other processes of the pod when none of them has said
 //! so for as long as the last one granted. The operator's own pods answer on `/fence` of their admin endpoint.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs,
-    net::SocketAddr,
-    time::Duration,
-};
+use std::{collections::BTreeMap, fs, net::SocketAddr, time::Duration};
 
 use anyhow::{Context, bail, ensure};
 use futures::{
-    FutureExt,
+    FutureExt, StreamExt,
     future::{join_all, select_ok},
+    stream::FuturesUnordered,
 };
 use hanse_core::{
     fence::{Duty, Fence, Pass, Question},
@@ -37,6 +33,10 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 
 /// How often the processes are looked at while they may not run: for so long runs what the kubelet starts again.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// How soon a question without an answer is followed by the next. A Service picks an operator for each connection, and during a
+/// restart it may pick a pod that is gone. With [`ANSWERS_WITHIN`], at most five questions are open.
+const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// How long one operator may take to answer, and DNS.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
@@ -171,9 +171,17 @@ async fn keep_finding(operators: &Operators) {
 
 async fn keep_asking(operators: &Operators, fence: &Mutex<Fence>, started: Instant) {
     let mut failures = Failures::default();
+    let mut open = FuturesUnordered::new();
+    let mut next = Instant::now();
     loop {
-        let asked = started.elapsed();
-        let answer = operators.ask().await;
+        let (asked, answer) = tokio::select! {
+            Some(answered) = open.next() => answered,
+            () = sleep_until(next) => {
+                open.push(async { (started.elapsed(), operators.ask().await) });
+                next = Instant::now() + RETRY_AFTER;
+                continue;
+            }
+        };
         if let Some(error) = failures.first(&answer) {
             warn!(
                 error = format!("{error:#}"),
@@ -182,25 +190,28 @@ async fn keep_asking(operators: &Operators, fence: &Mutex<Fence>, started: Insta
         }
         if let Ok(left) = answer {
             fence.lock().heard(asked, left);
+            open.clear();
+            // Twice within the time that is left, so that one lost answer ends nothing.
+            next = started + asked + (left / 3).clamp(LOOK_EVERY, ASK_EVERY);
         }
-        // Twice within what is left, so that one lost answer ends nothing.
-        let left = fence.lock().ends().saturating_sub(started.elapsed());
-        sleep((left / 3).clamp(LOOK_EVERY, ASK_EVERY)).await;
     }
 }
 
 /// Ends the processes of the pod whenever they may not run.
 async fn guard(fence: &Mutex<Fence>, started: Instant) {
-    // Each process that got a signal, with that.
-    let mut signalled = BTreeSet::new();
+    let mut signals = Signals::default();
     loop {
-        let (duty, ends) = {
+        let (duty, ends, had_pass) = {
             let fence = fence.lock();
-            (fence.duty(started.elapsed()), fence.ends())
+            (
+                fence.duty(started.elapsed()),
+                fence.ends(),
+                fence.had_pass(),
+            )
         };
         let signal = match duty {
             Duty::Run => {
-                signalled.clear();
+                signals = Signals::default();
                 sleep_until(started + ends).await;
                 continue;
             }
@@ -208,29 +219,53 @@ async fn guard(fence: &Mutex<Fence>, started: Instant) {
             Duty::Kill => Signal::KILL,
         };
         for process in others().unwrap_or_default() {
-            let is_first = signalled.insert((process.as_raw_nonzero(), signal.as_raw()));
-            // A second request to end means something else to many programs.
-            if is_first || signal == Signal::KILL {
-                end(process, signal, is_first);
-            }
+            signals.send(process, signal, kill_process);
+        }
+        // The kubelet restarts a killed container without asking the fence. In a new sandbox it waits for the fence's startup probe, so a
+        // fence that never had a pass leaves its sandbox alone.
+        if duty == Duty::Kill && had_pass {
+            signals.send(Pid::INIT, Signal::TERM, kill_process);
         }
         sleep(LOOK_EVERY).await;
     }
 }
 
-/// Sends a signal to a process. Only the first one is logged: a process that cannot be ended gets ten in a second.
-fn end(process: Pid, signal: Signal, is_first: bool) {
-    let sent = kill_process(process, signal);
-    if !is_first {
-        return;
-    }
-    let process = process.as_raw_nonzero();
-    match sent {
-        Ok(()) => info!(process, ?signal, "this pod may not run: ending a process"),
-        // It has ended by itself meanwhile.
-        Err(Errno::SRCH) => {}
-        Err(error) => {
-            warn!(process, ?signal, %error, "this pod may not run, and a process of it cannot be ended");
+/// The signals since the pod's last pass ended.
+#[derive(Default)]
+struct Signals {
+    /// The result of the last attempt, by process and signal.
+    results: BTreeMap<(i32, i32), Result<(), Errno>>,
+}
+
+impl Signals {
+    /// Sends a signal with `kill`. SIGTERM is delivered once, because a second one means something else to many programs. A failed
+    /// attempt does not count: a starting container belongs to root until the runtime changes its user.
+    fn send(
+        &mut self,
+        process: Pid,
+        signal: Signal,
+        kill: impl FnOnce(Pid, Signal) -> Result<(), Errno>,
+    ) {
+        let id = process.as_raw_nonzero().get();
+        let key = (id, signal.as_raw());
+        if signal == Signal::TERM && self.results.get(&key) == Some(&Ok(())) {
+            return;
+        }
+        let result = kill(process, signal);
+        if self.results.insert(key, result) == Some(result) {
+            return;
+        }
+        match result {
+            Ok(()) => info!(
+                process = id,
+                ?signal,
+                "this pod may not run: ending a process"
+            ),
+            // It has ended by itself meanwhile.
+            Err(Errno::SRCH) => {}
+            Err(error) => {
+                warn!(process = id, ?signal, %error, "this pod may not run, and this fence cannot end a process; trying again");
+            }
         }
     }
 }
@@ -271,5 +306,18 @@ mod tests {
         addresses.look_up(&names).await;
         let known = ["10.0.0.2:7444", "10.0.0.1:7444"].map(address);
         assert_eq!(addresses.known(), known);
+    }
+
+    #[test]
+    fn sigterm_is_sent_again_until_it_is_delivered_once() {
+        let mut signals = Signals::default();
+        let mut attempts = Vec::new();
+        for result in [Err(Errno::PERM), Err(Errno::PERM), Ok(()), Ok(())] {
+            signals.send(Pid::from_raw(7).unwrap(), Signal::TERM, |_, _| {
+                attempts.push(result);
+                result
+            });
+        }
+        assert_eq!(attempts, [Err(Errno::PERM), Err(Errno::PERM), Ok(())]);
     }
 }

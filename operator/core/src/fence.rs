@@ -83,18 +83,30 @@ pub struct Fence {
     grace: Duration,
     /// Until when they may run.
     ends: Duration,
+    had_pass: bool,
 }
 
 impl Fence {
     /// A fence that starts at `now` and knows of no lease.
     #[must_use]
     pub fn new(grace: Duration, now: Duration) -> Self {
-        Self { grace, ends: now }
+        Self {
+            grace,
+            ends: now,
+            had_pass: false,
+        }
     }
 
     /// A question that was asked at `asked` was answered: the processes may run for `left`.
     pub fn heard(&mut self, asked: Duration, left: Duration) {
         self.ends = self.ends.max(asked + left);
+        self.had_pass = true;
+    }
+
+    /// Whether any question was answered, so that the application may have started.
+    #[must_use]
+    pub fn had_pass(&self) -> bool {
+        self.had_pass
     }
 
     /// Until when the processes may run.
