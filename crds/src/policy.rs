@@ -62,8 +62,26 @@ pub struct HostingPolicySpec {
     /// The grants, 1 to 256, and no more than 256 in all policies of a cluster together. A workload may run here if a
     /// single grant covers its owner, its namespace and the kind of every one of its objects; the first that does counts.
     #[schemars(length(min = 1, max = 256))]
-    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    // Not a map by `name`: a key cannot be optional, and the order matters.
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    #[x_kube(validation = Rule::new("self.all(a, !has(a.name) || self.exists_one(b, has(b.name) && b.name == a.name))")
+        .message("the `name` of a grant must be unique in its policy"))]
     pub grants: Vec<Grant>,
+}
+
+impl HostingPolicySpec {
+    /// The name of each grant in the status. Unnamed grants get the lowest free names of `grant-1`, `grant-2` and so on.
+    #[must_use]
+    pub fn grant_names(&self) -> Vec<String> {
+        let mut names: Vec<_> = self.grants.iter().map(|grant| grant.name.clone()).collect();
+        let mut free = (1..=names.len())
+            .map(|number| format!("grant-{number}"))
+            .filter(|name| self.grants.iter().all(|grant| grant.name != *name));
+        for name in names.iter_mut().filter(|name| name.is_empty()) {
+            *name = free.next().unwrap_or_default();
+        }
+        names
+    }
 }
 
 /// What one owner, or every owner, may run here.
@@ -74,7 +92,9 @@ pub struct HostingPolicySpec {
     .field_path(".namespace"))]
 #[serde(rename_all = "camelCase")]
 pub struct Grant {
-    /// The name of this grant, unique in its policy; its line in the status has the same.
+    /// The name of this grant, unique in its policy; its line in the status has the same. Grants without a name appear there as
+    /// `grant-1`, `grant-2` and so on.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub name: String,
     /// The owner that is let in, or `*` for every owner of the federation.

@@ -109,3 +109,13 @@ fn a_federation_has_a_status_and_no_spec() {
     assert_eq!(to_value(&federation).unwrap(), written);
     assert_eq!(from_value::<Federation>(written).unwrap(), federation);
 }
+
+#[test]
+fn grants_without_a_name_get_names_that_no_other_grant_has() {
+    let unnamed = json!({"owner": "*", "namespaces": ["*"], "kinds": [{"kind": "Service"}]});
+    let mut named = unnamed.clone();
+    named["name"] = json!("grant-1");
+    let spec: hanse_crds::HostingPolicySpec =
+        from_value(json!({"grants": [unnamed, named, unnamed]})).unwrap();
+    assert_eq!(spec.grant_names(), ["grant-2", "grant-1", "grant-3"]);
+}

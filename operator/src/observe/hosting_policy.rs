@@ -82,7 +82,7 @@ pub(crate) fn named_grants(policies: &Watched<HostingPolicy>) -> Vec<NamedGrant>
         let Ok(grants) = grants_of(&policy) else {
             continue;
         };
-        let names = policy.spec.grants.iter().map(|grant| grant.name.clone());
+        let names = policy.spec.grant_names();
         all.extend(
             grants
                 .into_iter()
