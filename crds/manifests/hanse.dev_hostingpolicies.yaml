@@ -85,7 +85,7 @@ spec:
                       - kind
                       x-kubernetes-list-type: map
                     name:
-                      description: The name of this grant, unique in its policy; its line in the status has the same.
+                      description: The name of this grant, unique in its policy; its line in the status has the same. Grants without a name appear there as `grant-1`, `grant-2` and so on.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -131,7 +131,6 @@ spec:
                       type: object
                   required:
                   - kinds
-                  - name
                   - namespaces
                   - owner
                   type: object
@@ -142,9 +141,10 @@ spec:
                 maxItems: 256
                 minItems: 1
                 type: array
-                x-kubernetes-list-map-keys:
-                - name
-                x-kubernetes-list-type: map
+                x-kubernetes-list-type: atomic
+                x-kubernetes-validations:
+                - message: the `name` of a grant must be unique in its policy
+                  rule: self.all(a, !has(a.name) || self.exists_one(b, has(b.name) && b.name == a.name))
             required:
             - grants
             type: object
