@@ -22,7 +22,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{
     chain::{self, Link},
-    command::{Command, Lane, SignedCommand},
+    command::{Command, Lane, SignedCommand, VerifyError},
     id::{Digest, Epoch, FederationId, MemberName, NodeId, OwnerName, PublicKey, WorkloadKey},
     level::Level,
     mutation::{Mutation, is_on},
@@ -33,6 +33,7 @@ use crate::{
 mod authorize;
 mod decisions;
 mod encoding;
+mod format1;
 mod history;
 mod member_table;
 mod membership;
@@ -95,6 +96,9 @@ pub struct State {
     /// What commands and rules may be used.
     #[serde(default, skip_serializing_if = "Level::is_first")]
     pub level: Level,
+    /// Whether the ledger was written in format 1, and no newer operator has described itself since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub format_1: bool,
     /// The last time it went on without a majority of its voters, if it ever did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succession: Option<Succession>,
@@ -162,6 +166,7 @@ impl Default for State {
             timings_since: Epoch(0),
             longest_lease_ms: 0,
             level: Level::FIRST,
+            format_1: false,
             succession: None,
             voters: BTreeSet::new(),
             issuers: OrdMap::new(),
@@ -216,7 +221,12 @@ impl State {
             Ok(Admission::Repeated(outcome)) => outcome,
             Err(rejection) => Outcome::Rejected { rejection },
             Ok(Admission::Next(command)) => {
-                let outcome = match self.execute(id.index, signed, *command) {
+                let executed = if self.format_1 || self.read_format_1(signed).is_some() {
+                    self.execute_in_format_1(id.index, signed, *command)
+                } else {
+                    self.execute(id.index, signed, *command)
+                };
+                let outcome = match executed {
                     Ok(index) => Outcome::Accepted { index },
                     // It is kept, and may quote what was asked.
                     Err(rejection) => Outcome::Rejected {
@@ -239,15 +249,20 @@ impl State {
 
     /// Signature and sequence: everything that must hold before any rule looks at the command.
     fn check_envelope(&self, id: LogId, signed: &SignedCommand) -> Result<Admission, Rejection> {
-        let founded = || match signed.read() {
-            Ok(Command::Found { federation, .. }) => Some(federation),
+        let of_format_1 = self.read_format_1(signed);
+        let founded = || match signed.read().ok().or_else(|| of_format_1.clone()) {
+            Some(Command::Found { federation, .. }) => Some(federation),
             _ => None,
         };
         let federation = self.federation.or_else(founded);
         let federation = federation.ok_or_else(|| Rejection::NotFound {
             what: "federation".into(),
         })?;
-        let command = signed.verify(&federation)?;
+        let command = match (signed.verify(&federation), of_format_1) {
+            // The body is read only after its signature was verified.
+            (Err(VerifyError::Unreadable(_)), Some(command)) => command,
+            (verified, _) => verified?,
+        };
         if command.level() > self.level {
             return Err(Rejection::AboveLevel {
                 needs: command.level(),

@@ -31,6 +31,7 @@ mod disruption;
 mod domicile;
 mod failover;
 mod fencing;
+mod format1;
 mod grace;
 mod guest;
 mod health;
@@ -295,10 +296,16 @@ impl WorkloadSpec {
     pub fn counts_with(&self, replicas: Option<u32>) -> Share {
         let replicas = replicas.or(self.placement.replicas);
         let scalable = self.manifests.iter().filter(|it| it.is_scalable());
+        // Format 1 accepted any count in the manifests of a `Single`, and ran one replica.
+        let most = if self.placement.mode == Mode::Single {
+            1
+        } else {
+            u32::MAX
+        };
         let mut counts: Share = scalable
             .map(|manifest| {
                 let count = self.count_of(manifest, replicas);
-                (ScaleTarget::Object(manifest.id()), count)
+                (ScaleTarget::Object(manifest.id()), count.min(most))
             })
             .collect();
         for Autoscaler { id, max, .. } in self.autoscalers() {

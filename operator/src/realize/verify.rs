@@ -188,7 +188,7 @@ pub(super) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         is_trial,
         knows_author: _,
     } = asked;
-    spec.check(&key.namespace)?;
+    spec.check_as_host(&key.namespace)?;
     let consent = consent(owner, &grants, key, &spec.kinds())?;
     if !allows(&spec.placement.domicile, &attributes.jurisdiction) {
         return Err(Refusal::OutsideDomicile(attributes.jurisdiction.clone()));

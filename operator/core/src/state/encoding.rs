@@ -1,8 +1,8 @@
 //! The state as bytes, in snapshots and backups: one for the version, then JSON.
 
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
 
-use super::State;
+use super::{State, format1};
 use crate::level::{AboveLevel, Level};
 
 /// The version this code writes, and the only one there is.
@@ -39,6 +39,8 @@ impl State {
         struct Head {
             #[serde(default)]
             level: Level,
+            /// Only format 1 has none.
+            timings: Option<IgnoredAny>,
         }
         let body = match bytes.split_first() {
             None => return Err(DecodeStateError::Empty),
@@ -46,8 +48,11 @@ impl State {
             Some((&version, _)) => return Err(DecodeStateError::NewerVersion(version)),
         };
         // First its level: the rest may be written as only newer builds can read it.
-        let Head { level } = serde_json::from_slice(body)?;
+        let Head { level, timings } = serde_json::from_slice(body)?;
         AboveLevel::check(level, known)?;
+        if timings.is_none() {
+            return Ok(format1::snapshot(body)?);
+        }
         Ok(serde_json::from_slice(body)?)
     }
 }

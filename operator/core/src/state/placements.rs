@@ -88,7 +88,7 @@ impl State {
             && (!single || self.may_run_elsewhere(&row.workload, &row.member).is_none())
     }
 
-    fn is_single(&self, workload: &WorkloadKey) -> bool {
+    pub(super) fn is_single(&self, workload: &WorkloadKey) -> bool {
         let row = self.workloads.get(workload);
         row.is_some_and(|row| row.spec.placement.mode == Mode::Single)
     }

@@ -355,7 +355,7 @@ fn own_address(service: &Json) -> Option<String> {
     (!address.is_empty() && address != "None").then(|| address.to_owned())
 }
 
-fn check_manifest(manifest: &Manifest, namespace: &Namespace) -> Result<(), SpecError> {
+pub(super) fn check_manifest(manifest: &Manifest, namespace: &Namespace) -> Result<(), SpecError> {
     check_object(manifest)?;
     match manifest.namespace() {
         Some(actual) if actual != namespace.as_str() => Err(SpecError::ForeignNamespace {
