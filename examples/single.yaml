@@ -1,5 +1,5 @@
 # A workload of which two copies must never run: a job that collects payments. One copy runs in one cluster. When that cluster
-# is lost, its operator stops the old copy at the end of the lease. Only then does another copy start elsewhere.
+# is lost, the old copy is stopped at the end of the lease. Only then does another copy start elsewhere.
 #
 #   kubectl apply -f examples/single.yaml
 #   kubectl get fwl -n billing collector -o jsonpath='{.status.fencing}'    # what this promise rests on
@@ -16,6 +16,9 @@ metadata:
 spec:
   placement:
     mode: Single
+  failover:
+    # A container in the pod ends the copy too, even when no operator runs. With `runAsUser` set it needs no privileges.
+    fencing: Sidecar
   manifests:
     - apiVersion: apps/v1
       kind: Deployment

@@ -18,6 +18,7 @@
 //!   [`used`]: what others would lose with an object.
 //! - [`marked`]: what is here although no inventory names it.
 //! - [`stop`]: stops `Single` workloads while this member's lease is over, beside the rounds and before the first slice.
+//! - [`fences`]: keeps the fences of running pods when the operator is upgraded.
 //! - [`strays`]: asks about what runs here by decisions that a ledger lacks.
 //! - [`findings`]: what a round finds that is not as it should be. [`contest`]: what others change again and again.
 //! - [`trial`]: what would change here if something else of a workload were placed.
@@ -34,6 +35,7 @@ mod admit;
 mod apply;
 mod build;
 mod contest;
+mod fences;
 mod findings;
 #[cfg(test)]
 mod fixture;

@@ -57,7 +57,7 @@ pub use autoscale::Autoscaler;
 pub use check::SpecError;
 pub(crate) use failover::FAILBACK_AFTER;
 pub use failover::{Failover, MAX_STANDBYS, OnDisconnect, SurgeWhen};
-pub use fencing::{FenceImage, FencedBy, without_fence};
+pub use fencing::{FenceImage, FencedBy, has_same_pods, with_running_fences, without_fence};
 pub use health::{HealthRule, MAX_HEALTH};
 pub use manifest::{
     GroupKind, Manifest, ManifestId, SERVER_ANNOTATIONS, SERVER_SET, VersionedKind, Versions,

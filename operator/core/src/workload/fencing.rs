@@ -11,6 +11,8 @@ use crate::id::{PublicKey, WorkloadKey};
 /// The name of the container in a pod.
 const CONTAINER: &str = "hanse-fence";
 
+const ROOT: u64 = 0;
+
 /// Who stops a `Single` copy when its member's lease is over.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FencedBy {
@@ -68,6 +70,18 @@ impl Manifest {
         shares("hostPID").then_some("sets `hostPID`: it would end the processes of the whole node")
     }
 
+    /// Whether the fence of its pods would have to run as root.
+    pub(super) fn needs_root_fence(&self) -> bool {
+        let pod = self
+            .group_kind()
+            .pod_pointer()
+            .and_then(|pointer| self.object().pointer(pointer));
+        let Some(Value::Object(pod)) = pod.map(Value::from) else {
+            return false;
+        };
+        self.stop().ok().flatten() != Some(Stop::Nothing) && fence_users(&pod).contains(&ROOT)
+    }
+
     /// Adds a fence to the pods that `object` describes, which is this manifest as it is in a host.
     pub fn add_fence(
         &self,
@@ -93,7 +107,6 @@ impl Manifest {
         ];
         let environment = environment.map(|(name, value)| json!({"name": name, "value": value}));
         let container = json!({
-            "name": CONTAINER,
             "image": fence.image,
             "args": ["fence"],
             "env": environment,
@@ -105,11 +118,20 @@ impl Manifest {
                 "periodSeconds": 1, "timeoutSeconds": 3, "failureThreshold": 60,
             },
             "resources": {"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"memory": "64Mi"}},
-            "securityContext": security(pod),
         });
+        let mut first = Vec::new();
+        for user in fence_users(pod) {
+            let mut of_user = container.clone();
+            of_user["name"] = if first.is_empty() {
+                json!(CONTAINER)
+            } else {
+                json!(format!("{CONTAINER}-{user}"))
+            };
+            of_user["securityContext"] = security(user);
+            first.push(of_user);
+        }
         pod.insert("shareProcessNamespace".into(), json!(true));
         let containers = pod.entry("initContainers").or_insert(Value::Null);
-        let mut first = vec![container];
         first.extend(containers.as_array().cloned().unwrap_or_default());
         *containers = Value::Array(first);
     }
@@ -120,12 +142,13 @@ impl Manifest {
 #[must_use]
 pub fn without_fence(object: &Value) -> Option<Value> {
     let pointer = GroupKind::of(object).pod_pointer()?;
-    let containers = object.pointer(pointer)?["initContainers"].as_array()?;
-    if !containers.iter().any(|it| it["name"] == CONTAINER) {
+    let deletions: Vec<_> = fences(object.pointer(pointer)?)
+        .map(|fence| json!({"name": fence["name"], "$patch": "delete"}))
+        .collect();
+    if deletions.is_empty() {
         return None;
     }
-    let fence = json!({"name": CONTAINER, "$patch": "delete"});
-    let pod = json!({"initContainers": [fence]});
+    let pod = json!({"initContainers": deletions});
     let mut fields: Vec<_> = pointer.split('/').skip(1).collect();
     fields.reverse();
     Some(
@@ -135,136 +158,98 @@ pub fn without_fence(object: &Value) -> Option<Value> {
     )
 }
 
-/// What a container needs to end the processes of the others: their user, or, if they have several or the images decide, the right
-/// to end those of any user in the pod. Init containers count: some run as long as the others, and a migration must end too.
-fn security(pod: &Map<String, Value>) -> Value {
-    let user = |of: &Value| of.pointer("/securityContext/runAsUser")?.as_u64();
+/// `wanted` with the fences that the pods of `live` have; `None` if these are up to date or must not be kept.
+///
+/// The fences name the operator's image, so without this every upgrade of the operator would restart the application. They are not kept
+/// where no pod runs, where they ask for another member or workload, or where somebody else than `manager` has edited them.
+#[must_use]
+pub fn with_running_fences(wanted: &Value, live: &Value, manager: &str) -> Option<Value> {
+    let pointer = GroupKind::of(wanted).pod_pointer()?;
+    let running: Vec<_> = fences(live.pointer(pointer)?).collect();
+    let current: Vec<_> = fences(wanted.pointer(pointer)?).collect();
+    let (old, new) = (running.first()?, current.first()?);
+    let is_current =
+        running.len() == current.len() && old["image"] == new["image"] && old["env"] == new["env"];
+    let is_edited = items(&live["metadata"]["managedFields"]).any(|entry| {
+        entry["manager"] != manager && entry["fieldsV1"].to_string().contains(CONTAINER)
+    });
+    if is_current || is_edited || live["spec"]["replicas"] == 0 || !terms(old).eq(terms(new)) {
+        return None;
+    }
+    let mut kept = wanted.clone();
+    let containers = kept.pointer_mut(pointer)?["initContainers"].as_array_mut()?;
+    containers.retain(|container| !is_fence(container));
+    containers.splice(..0, running.into_iter().cloned());
+    Some(kept)
+}
+
+/// Whether two versions of an object make the same pods.
+#[must_use]
+pub fn has_same_pods(one: &Value, other: &Value) -> bool {
+    let Some(spec) = GroupKind::of(one).pod_pointer() else {
+        return true;
+    };
+    let template = spec
+        .strip_suffix("/spec")
+        .filter(|parent| !parent.is_empty())
+        .unwrap_or(spec);
+    one.pointer(template) == other.pointer(template)
+}
+
+/// The settings of a fence other than the addresses of the operators.
+fn terms(fence: &Value) -> impl Iterator<Item = &Value> {
+    items(&fence["env"]).filter(|variable| variable["name"] != "HANSE_FENCE_ASK")
+}
+
+fn fences(pod: &Value) -> impl Iterator<Item = &Value> {
+    items(&pod["initContainers"]).filter(|container| is_fence(container))
+}
+
+fn is_fence(container: &Value) -> bool {
+    container["name"]
+        .as_str()
+        .is_some_and(|name| name.starts_with(CONTAINER))
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// The users that each need a fence: a process may signal the processes of its own user. Root alone, if a container runs as root or its
+/// image decides. Init containers count: some run as long as the others, and a migration must end too.
+fn fence_users(pod: &Map<String, Value>) -> BTreeSet<u64> {
     let of_pod = pod
         .get("securityContext")
         .and_then(|it| it["runAsUser"].as_u64());
     let lists = ["initContainers", "containers"].into_iter();
-    let containers = lists.filter_map(|list| pod.get(list)?.as_array()).flatten();
-    let users: BTreeSet<_> = containers.map(|it| user(it).or(of_pod)).collect();
-    let only = users
-        .first()
-        .copied()
-        .flatten()
-        .filter(|_| users.len() == 1);
-    let (user, capabilities) = match only {
-        Some(user) if user != 0 => (user, json!({"drop": ["ALL"]})),
-        Some(_) | None => (0, json!({"drop": ["ALL"], "add": ["KILL"]})),
+    let containers = lists.filter_map(|list| pod.get(list)).flat_map(items);
+    let users: BTreeSet<_> = containers
+        .map(|it| {
+            it["securityContext"]["runAsUser"]
+                .as_u64()
+                .or(of_pod)
+                .unwrap_or(ROOT)
+        })
+        .collect();
+    if users.is_empty() || users.contains(&ROOT) {
+        [ROOT].into()
+    } else {
+        users
+    }
+}
+
+/// The security context of a fence. Only that of root breaks the pod security level `Restricted`.
+fn security(user: u64) -> Value {
+    let capabilities = if user == ROOT {
+        json!({"drop": ["ALL"], "add": ["KILL"]})
+    } else {
+        json!({"drop": ["ALL"]})
     };
     json!({
-        "runAsUser": user, "runAsNonRoot": user != 0, "capabilities": capabilities,
+        "runAsUser": user, "runAsNonRoot": user != ROOT, "capabilities": capabilities,
         "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "seccompProfile": {"type": "RuntimeDefault"},
     })
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{id::PrivateKey, workload::PlacementRules};
-
-    fn object(api: &str, kind: &str, spec: &Value) -> Value {
-        json!({"apiVersion": api, "kind": kind, "metadata": {"name": "x"}, "spec": spec})
-    }
-
-    fn checked(mode: Mode, object: Value) -> Result<(), String> {
-        let rules = PlacementRules::new(mode);
-        let mut spec = WorkloadSpec::new(vec![object], rules, &"shop".parse().unwrap()).unwrap();
-        spec.failover.fencing = FencedBy::Sidecar;
-        spec.check_fencing().map_err(|error| error.to_string())
-    }
-
-    #[test]
-    fn fences_are_for_pods_of_which_there_is_one_and_that_are_known() {
-        let web = |pod: Value| object("apps/v1", "Deployment", &json!({"template": {"spec": pod}}));
-        assert_eq!(checked(Mode::Single, web(json!({}))), Ok(()));
-        let config = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "x"}});
-        assert_eq!(checked(Mode::Single, config), Ok(()));
-        assert_eq!(
-            checked(Mode::Divided, web(json!({}))).unwrap_err(),
-            "`failover.fencing: Sidecar` is for mode 'Single': nothing else is stopped when a lease ends"
-        );
-        assert_eq!(
-            checked(Mode::Single, web(json!({"hostPID": true}))).unwrap_err(),
-            "`failover.fencing: Sidecar` cannot protect Deployment 'x', which sets `hostPID`: it would end the processes of the \
-             whole node"
-        );
-        let mut database = object("db.example/v1", "Database", &json!({}));
-        database["metadata"]["annotations"] = json!({"hanse.dev/stop": "Delete"});
-        assert_eq!(
-            checked(Mode::Single, database).unwrap_err(),
-            "`failover.fencing: Sidecar` cannot protect Database 'x', which is of a kind whose pods are not known"
-        );
-    }
-
-    fn fenced(pod: &Value) -> Value {
-        let job = json!({"jobTemplate": {"spec": {"template": {"spec": pod}}}});
-        let manifest = Manifest::try_from(object("batch/v1", "CronJob", &job)).unwrap();
-        let mut object = Value::from(manifest.object());
-        let fence = FenceImage {
-            image: "hanse-operator:1".into(),
-            ask: "hanse:7444".into(),
-        };
-        let member = PrivateKey::from_seed(&[1; 32]).public();
-        let workload = "acme/shop/web".parse().unwrap();
-        manifest.add_fence(&mut object, &fence, &member, &workload);
-        object["spec"]["jobTemplate"]["spec"]["template"]["spec"].take()
-    }
-
-    #[test]
-    fn a_fence_starts_before_the_containers_of_the_user_and_sees_their_processes() {
-        let pod = fenced(&json!({
-            "terminationGracePeriodSeconds": 5,
-            "initContainers": [{"name": "first"}], "containers": [{"name": "app"}],
-        }));
-        assert_eq!(pod["shareProcessNamespace"], json!(true));
-        assert_eq!(pod["initContainers"][1]["name"], json!("first"));
-        let fence = &pod["initContainers"][0];
-        assert_eq!(fence["restartPolicy"], json!("Always"));
-        assert_eq!(
-            fence["env"][3],
-            json!({"name": "HANSE_FENCE_GRACE", "value": "5s"})
-        );
-    }
-
-    #[test]
-    fn a_fence_has_the_user_of_the_containers_or_may_end_processes_of_any() {
-        let rights = |pod: Value| {
-            let security = fenced(&pod)["initContainers"][0]["securityContext"].take();
-            (
-                security["runAsUser"].clone(),
-                security["capabilities"]["add"].clone(),
-            )
-        };
-        let of = |user: u64| json!({"securityContext": {"runAsUser": user}});
-        let any = (json!(0), json!(["KILL"]));
-        assert_eq!(
-            rights(json!({"containers": [of(7), of(7)]})),
-            (json!(7), Value::Null)
-        );
-        assert_eq!(rights(json!({"containers": [of(7), of(8)]})), any);
-        assert_eq!(rights(json!({"containers": [of(7), {}]})), any);
-        assert_eq!(rights(json!({"containers": [{}]})), any);
-        let with_first = |first: u64| json!({"initContainers": [of(first)], "containers": [of(7)]});
-        assert_eq!(rights(with_first(7)), (json!(7), Value::Null));
-        assert_eq!(rights(with_first(8)), any);
-        let mut of_pod = of(9);
-        of_pod["containers"] = json!([{}, {}]);
-        assert_eq!(rights(of_pod), (json!(9), Value::Null));
-    }
-
-    #[test]
-    fn what_stays_without_its_workload_loses_its_fence_and_nothing_else() {
-        let web = |pod: Value| object("apps/v1", "Deployment", &json!({"template": {"spec": pod}}));
-        let fence = json!({"name": "hanse-fence", "$patch": "delete"});
-        let pod = json!({"initContainers": [fence]});
-        let fenced = json!({"initContainers": [{"name": "hanse-fence"}, {"name": "migrate"}]});
-        let expected = json!({"spec": {"template": {"spec": pod}}});
-        assert_eq!(without_fence(&web(fenced)), Some(expected));
-        let other = json!({"initContainers": [{"name": "migrate"}]});
-        assert_eq!(without_fence(&web(other)), None);
-        assert_eq!(without_fence(&object("v1", "Service", &json!({}))), None);
-    }
-}
+mod tests;

@@ -68,6 +68,11 @@ const RULES: [(Broken, Breaks); 9] = [
     ),
 ];
 
+const ROOT_FENCE: Broken = (
+    PodSecurity::Restricted,
+    "do not set `runAsUser`, without which their fence has to run as root",
+);
+
 impl WorkloadSpec {
     /// The rules that its pods break. None are known where overrides may change the pods.
     #[must_use]
@@ -79,7 +84,12 @@ impl WorkloadSpec {
         let pods: Vec<_> = self.manifests.iter().filter_map(pod).collect();
         let is_broken = |breaks: Breaks| pods.iter().any(|pod| breaks_any(pod, breaks));
         let broken = RULES.iter().filter(|(_, breaks)| is_broken(*breaks));
-        broken.map(|(rule, _)| *rule).collect()
+        let has_root_fence =
+            self.has_fences() && self.manifests.iter().any(Manifest::needs_root_fence);
+        broken
+            .map(|(rule, _)| *rule)
+            .chain(has_root_fence.then_some(ROOT_FENCE))
+            .collect()
     }
 }
 
