@@ -7,6 +7,7 @@
 //! | [`hosting_policy`] | `HostingPolicy`s | `PublishGrants` |
 //! | [`definitions`] | definitions of custom kinds | nothing: they say which of them scale |
 //! | [`kinds`] | the same, and the API server's discovery | `PublishKinds` |
+//! | [`rights`] | the same, and the operator's own RBAC rules | `PublishForbiddenKinds` |
 //! | [`revocation`] | other clusters' `Member`s with the annotation `hanse.dev/revoke` | `Revoke` |
 //! | [`timings`] | this cluster's `Federation` with the annotation `hanse.dev/timings` | `SetTimings` |
 //! | [`invitations`] | `Secret`s through which the CLI asks for an invitation | `Invite` |
@@ -54,6 +55,7 @@ mod memory;
 mod problems;
 mod questions;
 mod revocation;
+mod rights;
 mod round;
 mod same;
 mod spec;
@@ -127,6 +129,7 @@ pub async fn run(
         ),
         own.run(stop),
         kinds::run(&cluster.client, uplink, &definitions, stop),
+        stop.run_until_cancelled(rights::run(&cluster.client, uplink, definitions.changes())),
         hosting_policy::run(uplink, &local.policies, terms, stop),
         revocation::run(uplink, &local.members, &problems.members, stop),
         timings::run(cluster, uplink, &local.federations, &problems.timings, stop),

@@ -176,6 +176,11 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "Versions::is_empty")]
         versions: Versions,
     },
+    /// The issuer's operator lacks the RBAC rights to apply these kinds. Replaces its earlier list.
+    PublishForbiddenKinds {
+        /// All of them.
+        kinds: BTreeSet<GroupKind>,
+    },
     /// The issuer's owner wants this workload. `base` is the generation the author saw; 0 creates.
     PutWorkload {
         /// Which workload.
@@ -295,6 +300,7 @@ impl Command {
                 (Lane::Member, Level::FIRST)
             }
             Self::PublishKinds { .. } => (Lane::Member, Level::VERSIONS),
+            Self::PublishForbiddenKinds { .. } => (Lane::Member, Level::FORBIDDEN_KINDS),
             Self::Describe { memory: 1.., .. } => (Lane::Member, Level::BOUNDED_OWNERS),
             Self::Describe { attributes, .. } => (Lane::Member, attributes.level()),
             Self::PutWorkload { spec, .. } => (Lane::Member, spec.level()),

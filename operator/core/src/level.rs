@@ -94,8 +94,11 @@ impl Level {
     /// Hosts are told whether a workload that they remove goes on as a `Single`.
     pub const MOVES: Self = Self(2);
 
+    /// Members publish the kinds for which their operators lack RBAC rights.
+    pub const FORBIDDEN_KINDS: Self = Self(3);
+
     /// The newest that this build knows.
-    pub const NEWEST: Self = Self::DECISIONS_OF_THE_LEADER;
+    pub const NEWEST: Self = Self(3);
 
     /// For serde: the first is not written.
     #[must_use]

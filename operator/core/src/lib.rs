@@ -11,6 +11,7 @@
 //! - [`capacity`]: how much a member can still run, and what a pod asks for.
 //! - [`price`]: what that costs.
 //! - [`workload`], [`grant`]: what owners ask for, and what hosts permit.
+//! - [`rights`]: the RBAC rights that a host needs for the kinds of a workload.
 //! - [`command`]: what can be asked of the ledger, signed.
 //! - [`chain`], [`state`]: the ledger: what was asked, and what holds since.
 //! - [`fingerprint`]: one number for all of that, by which replicas are compared.
@@ -59,6 +60,7 @@ pub mod per_host;
 pub mod price;
 pub mod quorum;
 pub mod reason;
+pub mod rights;
 pub mod schedule;
 pub mod selector;
 mod shared;

@@ -368,6 +368,7 @@ impl State {
             Command::PublishKinds { kinds, versions } => {
                 self.publish_kinds(index, &issuer, kinds, versions)
             }
+            Command::PublishForbiddenKinds { kinds } => self.forbid_kinds(index, &issuer, kinds),
             Command::RemoveWorkload { key, seen, orphan } => {
                 self.remove_workload(index, &key, seen, orphan)
             }

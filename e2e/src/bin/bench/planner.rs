@@ -342,6 +342,7 @@ fn member(number: usize) -> Result<Member> {
         grants: vec![granted].into(),
         kinds: None,
         versions: None,
+        forbidden_kinds: None,
         seat: None,
         lease: Lease::Held { epoch: Epoch(1) },
         generation: Generation(1),

@@ -34,6 +34,7 @@ fn state(lease: Lease) -> State {
         grants: Vec::new().into(),
         kinds: None,
         versions: None,
+        forbidden_kinds: None,
         seat: None,
         lease,
         generation: Generation(0),

@@ -42,6 +42,7 @@ fn member(row: &str) -> (String, Member) {
         grants: Vec::new().into(),
         kinds: None,
         versions: None,
+        forbidden_kinds: None,
         seat: Some(Seat {
             node,
             address: address.into(),

@@ -8,6 +8,7 @@ use crate::{
     grant::{Consent, Refusal, consent},
     id::{MemberName, WorkloadKey},
     jurisdiction::objection,
+    rights,
     selector::{Effect, Taint},
     state::{Lease, Member},
 };
@@ -71,6 +72,8 @@ const CHAIN: &[Filter] = &[
     pods_admitted,
     // Its API server serves all kinds.
     kinds_served,
+    // Its operator has the RBAC rights for all kinds.
+    kinds_permitted,
     // It carries the labels asked for.
     labels_match,
     expressions_hold,
@@ -209,6 +212,16 @@ fn kinds_served(question: &Question<'_>) -> Option<Exclusion> {
         (!is_served).then(|| format!("it serves {kind}, but not as '{version}'"))
     });
     Some(Exclusion::new("KindNotServed", &objection?))
+}
+
+/// A share stays where the rights were withdrawn: that operator could not remove it either. It moves once the host refuses it.
+fn kinds_permitted(question: &Question<'_>) -> Option<Exclusion> {
+    let forbidden = question.member.forbidden_kinds.as_ref()?;
+    if question.placed.is_some_and(|part| !part.refused) {
+        return None;
+    }
+    let message = rights::missing(question.needs.kinds.intersection(forbidden))?;
+    Some(Exclusion::new("KindForbidden", &message))
 }
 
 fn labels_match(question: &Question<'_>) -> Option<Exclusion> {

@@ -343,6 +343,7 @@ pub(crate) fn member_row(name: &str, seed: u8) -> Member {
         .into(),
         kinds: None,
         versions: None,
+        forbidden_kinds: None,
         seat: None,
         lease: Lease::Held { epoch: Epoch(1) },
         generation: Generation(1),
@@ -587,6 +588,35 @@ fn every_member_ruled_out_has_the_first_reason_against_it() {
             "gamma-1 LabelsDoNotMatch: its label 'gpu' is not 'h200'",
         ]
     );
+}
+
+#[test]
+fn a_member_without_the_rights_for_a_kind_is_excluded_with_the_chart_values_that_grant_them() {
+    let mut federation = Federation::of(&["acme-1", "acme-2"]);
+    let objects = vec![
+        json!({"apiVersion": "shop.example/v1", "kind": "Sale", "metadata": {"name": "s"}}),
+        json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": {"name": "r"}}),
+    ];
+    let kinds = Arc::new(objects.iter().map(GroupKind::of).collect());
+    federation.change("acme-2", |row| {
+        row.forbidden_kinds = Some(Arc::clone(&kinds));
+    });
+    federation.put_objects(objects, PlacementRules::new(Mode::Duplicated));
+    let every = "every member that may host it runs it";
+    assert_eq!(federation.step(), format!("acme-1 1 ({every})"));
+    let message = "its operator lacks RBAC rights for Role (set the chart value `rbac.operators=true`) and shop.example/Sale (add to \
+                   the chart value `rbac.extraKinds`)";
+    let name: MemberName = "acme-2".parse().unwrap();
+    assert_eq!(
+        federation.found().1.excluded.named()[&name],
+        ("KindForbidden", message)
+    );
+    federation.change("acme-2", |row| row.forbidden_kinds = None);
+    assert_eq!(federation.step(), format!("acme-2 1 ({every})"));
+    federation.change("acme-2", |row| {
+        row.forbidden_kinds = Some(Arc::clone(&kinds));
+    });
+    assert_eq!(federation.step(), "");
 }
 
 #[test]

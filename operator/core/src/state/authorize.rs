@@ -87,6 +87,7 @@ impl State {
             | Command::ChangeAddress { .. }
             | Command::PublishGrants { .. }
             | Command::PublishKinds { .. }
+            | Command::PublishForbiddenKinds { .. }
             | Command::ConfirmRemoval { .. }
             | Command::Stray { .. } => Permission::of(true, "", ""),
         }

@@ -234,6 +234,7 @@ impl State {
             grants: Arc::default(),
             kinds: None,
             versions: None,
+            forbidden_kinds: None,
             seat,
             lease: Lease::Held {
                 epoch: Epoch(index),
@@ -268,6 +269,7 @@ impl State {
         member.generation = Generation(index);
         // Nobody asks again what it had to offer, and its row stays.
         (member.grants, member.kinds, member.versions) = (Arc::default(), None, None);
+        member.forbidden_kinds = None;
         self.keep_invitations(|invitation| invitation.sponsor != *name);
         self.release_revoked(name);
         Ok(())

@@ -95,6 +95,7 @@ pub(super) fn check_bytes(signed: &SignedCommand, command: &Command) -> Result<(
         Command::Describe { .. }
             | Command::PublishGrants { .. }
             | Command::PublishKinds { .. }
+            | Command::PublishForbiddenKinds { .. }
             | Command::Complete { .. }
             | Command::Fail { .. }
     );

@@ -92,6 +92,9 @@ pub struct Member {
     /// The versions of these; `None` until it has reported them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub versions: Option<Arc<Versions>>,
+    /// The served kinds for which its operator lacks RBAC rights; `None` if it has reported none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forbidden_kinds: Option<Arc<BTreeSet<GroupKind>>>,
     /// Its seat in the Raft group, where it offered to vote.
     pub seat: Option<Seat>,
     /// Its right to run what it was given.

@@ -134,4 +134,25 @@ impl State {
         }
         Ok(())
     }
+
+    pub(super) fn forbid_kinds(
+        &mut self,
+        index: u64,
+        issuer: &MemberName,
+        kinds: BTreeSet<GroupKind>,
+    ) -> Result<(), Rejection> {
+        if kinds.len() > MAX_KINDS {
+            return Err(Rejection::TooMany {
+                what: "kinds".into(),
+                most: MAX_KINDS,
+            });
+        }
+        let member = self.member_mut(issuer)?;
+        let forbidden = (!kinds.is_empty()).then(|| Arc::new(kinds));
+        if member.forbidden_kinds != forbidden {
+            member.forbidden_kinds = forbidden;
+            member.generation = Generation(index);
+        }
+        Ok(())
+    }
 }

@@ -80,6 +80,7 @@ impl World {
                     grants: grants.clone().into(),
                     kinds: None,
                     versions: None,
+                    forbidden_kinds: None,
                     seat: None,
                     lease: Lease::Held {
                         epoch: Epoch(index),

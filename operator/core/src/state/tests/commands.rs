@@ -64,6 +64,7 @@ fn a_founder_enters_with_a_seat_and_without_a_sponsor() {
         grants: Vec::new().into(),
         kinds: None,
         versions: None,
+        forbidden_kinds: None,
         seat: Some(Seat {
             node: FOUNDER_NODE,
             address: String::new(),

@@ -302,3 +302,21 @@ fn a_command_with_anything_unknown_in_it_is_not_read() {
         }
     }
 }
+
+#[test]
+fn forbidden_kinds_are_stored_from_the_third_level_on() {
+    let role = crate::workload::GroupKind {
+        group: "rbac.authorization.k8s.io".into(),
+        kind: "Role".into(),
+    };
+    let publish = Command::PublishForbiddenKinds {
+        kinds: [role.clone()].into(),
+    };
+    for (level, expected) in [(2, None), (3, Some([role].into()))] {
+        let mut ledger = Ledger::of(2);
+        ledger.state.level = Level(level);
+        ledger.ask(2, &publish);
+        let row = ledger.state.members.get(&member("two")).unwrap();
+        assert_eq!(row.forbidden_kinds.as_deref(), expected.as_ref());
+    }
+}

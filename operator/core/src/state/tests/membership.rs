@@ -72,6 +72,7 @@ fn a_newcomer_enters_with_a_lease_and_no_seat() {
         grants: Vec::new().into(),
         kinds: None,
         versions: None,
+        forbidden_kinds: None,
         seat: None,
         lease: Lease::Held { epoch: Epoch(4) },
         generation: Generation(4),
