@@ -17,11 +17,22 @@ pub const FIELD_MANAGER: &str = "hanse";
 /// Annotation on an object that a workload took over: it is never deleted with the workload.
 pub const ADOPTED_ANNOTATION: &str = "hanse.dev/adopted";
 
+/// Annotation of a user on an existing object: the workload, as `OWNER/NAMESPACE/NAME`, that may take it over with `spec.adopt`.
+pub const ADOPTABLE_BY_ANNOTATION: &str = "hanse.dev/adoptable-by";
+
 /// Annotation of a user on a workload: `Orphan` leaves its objects in the hosts when it is deleted.
 pub const ON_DELETE_ANNOTATION: &str = "hanse.dev/on-delete";
 
 /// Label on every object applied in a host: a short id of the workload it was applied for, to select by.
 pub const WORKLOAD_LABEL: &str = "hanse.dev/workload";
+/// Label on every object applied in a host, and on a guest's namespace: the owner of the workload.
+pub const OWNER_LABEL: &str = "hanse.dev/owner";
+/// Label on every object applied in a host: the namespace of the workload in its owner's clusters.
+pub const WORKLOAD_NAMESPACE_LABEL: &str = "hanse.dev/workload-namespace";
+/// Label on every object applied in a host: the name of the workload, cut to 63 characters.
+pub const WORKLOAD_NAME_LABEL: &str = "hanse.dev/workload-name";
+/// Label on a guest's namespace; its value is [`FIELD_MANAGER`]. Applied objects keep the value of their manifest.
+pub const MANAGED_BY_LABEL: &str = "app.kubernetes.io/managed-by";
 /// Annotation on every object applied in a host: the workload it was applied for, as `OWNER/NAMESPACE/NAME`. It decides whose
 /// an object is.
 pub const WORKLOAD_ANNOTATION: &str = "hanse.dev/workload";

@@ -333,7 +333,10 @@ mod tests {
                 "metadata": {
                     "name": "web", "namespace": "acme--shop",
                     "annotations": {"hanse.dev/epoch": "12", "hanse.dev/workload": "acme/shop/web"},
-                    "labels": {"app": "web", "hanse.dev/workload": "47cbdb9d23d8037d"},
+                    "labels": {
+                        "app": "web", "hanse.dev/workload": "47cbdb9d23d8037d", "hanse.dev/owner": "acme",
+                        "hanse.dev/workload-namespace": "shop", "hanse.dev/workload-name": "web",
+                    },
                 },
                 "spec": {"replicas": 3},
             })
@@ -349,7 +352,10 @@ mod tests {
                 "spec": {"template": template},
             }));
             let mut labels = job["metadata"]["labels"].clone();
-            labels.as_object_mut().unwrap().remove("hanse.dev/workload");
+            labels
+                .as_object_mut()
+                .unwrap()
+                .retain(|key, _| !key.starts_with("hanse.dev/"));
             labels
         };
         assert_eq!(labels(Value::Null), json!({"app": "migrate"}));

@@ -94,6 +94,21 @@ impl Host {
         ends.is_some_and(|ends| ends > Instant::now())
     }
 
+    /// Brings the inventory of a workload to the current format, if an older release wrote it.
+    pub(super) async fn migrate(&self, key: &WorkloadKey) -> Result<(), CallError> {
+        let outdated = self
+            .inventories
+            .lock()
+            .get(key)
+            .filter(|it| it.needs_migration)
+            .cloned();
+        if let Some(mut inventory) = outdated {
+            inventory::migrate(&self.cluster, &self.objects, key, &mut inventory).await?;
+            self.inventories.lock().insert(key.clone(), inventory);
+        }
+        Ok(())
+    }
+
     /// What is here of a workload that is to be removed; `None` if nothing is.
     pub(super) async fn inventory_to_remove(
         &self,

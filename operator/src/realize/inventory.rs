@@ -4,6 +4,10 @@
 //! union of old and new, and trimmed after the objects that are no longer wanted are gone: at any moment it names at
 //! least every object that may exist. The epoch in it is the fence against an older plan.
 
+mod format1;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
@@ -19,6 +23,7 @@ use kube::{
 };
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::format1::migrate;
 use super::object_id::ObjectId;
 use crate::cluster::{CallError, Cluster, applying, bounded, optional};
 
@@ -44,6 +49,9 @@ pub(super) struct Inventory {
     /// The namespace that Hanse made for a guest, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) made_namespace: Option<String>,
+    /// Whether it is stored in format 1, so that its objects may still have the marks of that format.
+    #[serde(skip)]
+    pub(super) needs_migration: bool,
 }
 
 impl Inventory {
@@ -194,7 +202,11 @@ fn read(map: ConfigMap) -> Result<(WorkloadKey, Inventory), CallError> {
     let data = map.data.unwrap_or_default();
     let key = data.get(WORKLOAD).and_then(|key| key.parse().ok());
     let inventory = data.get(INVENTORY);
-    let inventory = inventory.and_then(|text| serde_json::from_str(text).ok());
+    let inventory = inventory.and_then(|text| {
+        serde_json::from_str(text)
+            .ok()
+            .or_else(|| format1::parse(text))
+    });
     key.zip(inventory).ok_or_else(|| {
         CallError::Unavailable(format!(
             "the inventory in ConfigMap '{name}' is not readable"

@@ -1,28 +1,61 @@
 //! The marks that show for which workload an object in this cluster was applied. Pure.
 //!
 //! The annotation carries the whole key and identifies the workload of the object. The label carries a short id,
-//! because a label's value holds 63 characters and a name may have 253.
+//! because a label's value holds 63 characters and a name may have 253. Three more labels are for people to select by.
+
+use std::collections::BTreeMap;
 
 use hanse_core::id::{Epoch, WorkloadKey};
 use hanse_crds::names;
 use kube::core::ObjectMeta;
 
+/// The keys of all labels that Hanse adds.
+pub(super) const LABELS: [&str; 4] = [
+    names::WORKLOAD_LABEL,
+    names::OWNER_LABEL,
+    names::WORKLOAD_NAMESPACE_LABEL,
+    names::WORKLOAD_NAME_LABEL,
+];
+
+/// The keys of all annotations that Hanse adds.
+pub(super) const ANNOTATIONS: [&str; 3] = [
+    names::WORKLOAD_ANNOTATION,
+    names::EPOCH_ANNOTATION,
+    names::ADOPTED_ANNOTATION,
+];
+
 /// The labels and annotations that Hanse adds to an object applied for `key` at `epoch`.
 pub(super) struct Marks {
-    pub(super) labels: [(&'static str, String); 1],
+    pub(super) labels: BTreeMap<&'static str, String>,
     pub(super) annotations: [(&'static str, String); 2],
 }
 
 impl Marks {
     pub(super) fn of(key: &WorkloadKey, epoch: Epoch) -> Self {
         Self {
-            labels: [(names::WORKLOAD_LABEL, key.id())],
+            labels: labels(key),
             annotations: [
                 (names::WORKLOAD_ANNOTATION, key.to_string()),
                 (names::EPOCH_ANNOTATION, epoch.to_string()),
             ],
         }
     }
+}
+
+/// The labels of an object applied for `key`.
+pub(super) fn labels(key: &WorkloadKey) -> BTreeMap<&'static str, String> {
+    BTreeMap::from([
+        (names::WORKLOAD_LABEL, key.id()),
+        (names::OWNER_LABEL, key.owner.to_string()),
+        (names::WORKLOAD_NAMESPACE_LABEL, key.namespace.to_string()),
+        (names::WORKLOAD_NAME_LABEL, name_as_label(key)),
+    ])
+}
+
+/// A workload's name as the value of a label: at most 63 characters, the last one alphanumeric.
+pub(super) fn name_as_label(key: &WorkloadKey) -> String {
+    let cut: String = key.name.as_str().chars().take(63).collect();
+    cut.trim_end_matches(['.', '-']).to_owned()
 }
 
 /// The workload an object was applied for; `None` if Hanse did not apply it.

@@ -91,6 +91,8 @@ impl Namespaces {
             limits = Some(Limits::of(&consent.limits, &cluster.namespace));
             namespace["metadata"]["labels"] = json!({
                 names::GUEST_LABEL: owner.as_str(),
+                names::OWNER_LABEL: owner.as_str(),
+                names::MANAGED_BY_LABEL: names::FIELD_MANAGER,
                 "pod-security.kubernetes.io/enforce": level.label(),
             });
         }

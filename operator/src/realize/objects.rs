@@ -19,7 +19,7 @@ use kube::{
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::object_id::ObjectId;
+use super::{marks, object_id::ObjectId};
 use crate::cluster::{CallError, bounded, merging, optional};
 
 /// A kind as this API server serves it.
@@ -236,7 +236,7 @@ impl Objects {
         made: bool,
     ) -> Result<(), CallError> {
         let marks = json!({"metadata": {
-            "labels": {names::WORKLOAD_LABEL: heir.id()},
+            "labels": marks::labels(heir),
             "annotations": {
                 names::WORKLOAD_ANNOTATION: heir.to_string(),
                 names::ADOPTED_ANNOTATION: (!made).then_some(HANDED_OVER),
@@ -291,17 +291,18 @@ impl Objects {
     ) -> Result<(), CallError> {
         self.unfence(id, version, object).await?;
         let marks = json!({"metadata": {
-            "labels": {names::WORKLOAD_LABEL: null},
-            "annotations": {
-                names::WORKLOAD_ANNOTATION: null,
-                names::EPOCH_ANNOTATION: null,
-                names::ADOPTED_ANNOTATION: null,
-            },
+            "labels": BTreeMap::from(marks::LABELS.map(|key| (key, Value::Null))),
+            "annotations": BTreeMap::from(marks::ANNOTATIONS.map(|key| (key, Value::Null))),
         }});
         self.merge(id, version, &marks).await
     }
 
-    async fn merge(&self, id: &ObjectId, version: &str, patch: &Value) -> Result<(), CallError> {
+    pub(super) async fn merge(
+        &self,
+        id: &ObjectId,
+        version: &str,
+        patch: &Value,
+    ) -> Result<(), CallError> {
         self.patch(id, version, &Patch::Merge(patch.clone())).await
     }
 

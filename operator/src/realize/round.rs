@@ -42,6 +42,10 @@ impl Host {
         let Some(slice) = self.slice() else {
             return Next::Retry;
         };
+        if let Err(error) = self.migrate(&key).await {
+            warn!(workload = %key, %error, "cannot migrate the inventory, trying again");
+            return Next::Retry;
+        }
         match (slice.placements.get(&key), slice.removals.get(&key)) {
             (Some(placement), _) => self.realize(&slice, &key, placement).await,
             (None, Some(removal)) => self.remove(&key, *removal).await,
