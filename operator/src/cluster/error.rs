@@ -42,6 +42,16 @@ impl CallError {
         }
     }
 
+    /// Whether RBAC refused the call. Admission and quotas answer 403 too, and only the message tells them apart.
+    #[must_use]
+    pub fn lacks_rights(&self) -> bool {
+        let Self::Refused { code: 403, message } = self else {
+            return false;
+        };
+        (message.contains("is forbidden: User \"") && message.contains("\" cannot "))
+            || message.contains("is attempting to grant RBAC permissions")
+    }
+
     /// Whether the same call may succeed later without any change.
     #[must_use]
     pub fn is_transient(&self) -> bool {

@@ -3,6 +3,7 @@
 
 use hanse_core::{
     id::WorkloadKey,
+    rights::is_adoptable_without_consent,
     workload::{Adopt, SERVER_SET, ScalePath},
 };
 use hanse_crds::names;
@@ -16,7 +17,7 @@ use super::{
     apply::Round,
     build::BuiltObject,
     inventory::{self, Entry},
-    marks::workload_of,
+    marks::{ANNOTATIONS, LABELS, workload_of},
     object_id::ObjectId,
     objects::{HANDED_OVER, Kind},
     used::is_standard,
@@ -130,6 +131,7 @@ impl Round<'_> {
         match self.verified.spec().adopt {
             // What a host has in a namespace is not a guest's to take, whatever the guest writes.
             _ if self.verified.is_guest() || is_standard(&built.id.kind, &built.id.name) => false,
+            _ if !self.has_consent(&built.id, found) => false,
             Adopt::Never => false,
             Adopt::Always => true,
             Adopt::IfUnchanged => {
@@ -149,6 +151,35 @@ impl Round<'_> {
                 applied.is_ok_and(|applied| content(applied) == content(found))
             }
         }
+    }
+
+    /// Whether an existing object needs no consent to be adopted, or names this workload in its annotation.
+    fn has_consent(&self, id: &ObjectId, found: &DynamicObject) -> bool {
+        is_adoptable_without_consent(&id.group_kind())
+            || found.annotations().get(names::ADOPTABLE_BY_ANNOTATION)
+                == Some(&self.key().to_string())
+    }
+
+    /// Refuses a Secret that Kubernetes would fill with the token of somebody else's `ServiceAccount`.
+    pub(super) fn check_token(&self, built: &BuiltObject) -> Result<(), CallError> {
+        if !built.id.is("", "Secret")
+            || built.object["type"] != "kubernetes.io/service-account-token"
+        {
+            return Ok(());
+        }
+        let name = &built.object["metadata"]["annotations"]["kubernetes.io/service-account.name"];
+        let account = ObjectId {
+            kind: "ServiceAccount".to_owned(),
+            name: name.as_str().unwrap_or_default().to_owned(),
+            ..built.id.clone()
+        };
+        if self.inventory.objects.contains_key(&account) {
+            return Ok(());
+        }
+        let message = format!(
+            "it asks for a token of {account}, which is not part of this workload; add the account to `manifests`"
+        );
+        Err(CallError::Refused { code: 403, message })
     }
 
     /// Marks an object that existed before as adopted. A Namespace that existed before gets no marks at all: any number of
@@ -227,6 +258,12 @@ impl Round<'_> {
             Some(_) if self.verified.is_guest() => {
                 format!("{taken}; choose another name, because a guest takes nothing over")
             }
+            Some(_) if found.is_some_and(|found| !self.has_consent(id, found)) => {
+                let (annotation, key) = (names::ADOPTABLE_BY_ANNOTATION, self.key());
+                format!(
+                    "{taken}; choose another name, or annotate it with `{annotation}={key}` and set `spec.adopt`"
+                )
+            }
             Some(_) => match self.verified.spec().adopt {
                 Adopt::Never => {
                     format!("{taken}; choose another name, or set `spec.adopt` to take it over")
@@ -277,16 +314,10 @@ pub(super) fn content(mut object: Value) -> Value {
 }
 
 fn take_marks_off(object: &mut Value) {
-    const MARKS: [&str; 4] = [
-        names::WORKLOAD_LABEL,
-        names::WORKLOAD_ANNOTATION,
-        names::EPOCH_ANNOTATION,
-        names::ADOPTED_ANNOTATION,
-    ];
-    for field in ["labels", "annotations"] {
+    for (field, marks) in [("labels", &LABELS[..]), ("annotations", &ANNOTATIONS[..])] {
         let map = object.pointer_mut(&format!("/metadata/{field}"));
         if let Some(map) = map.and_then(Value::as_object_mut) {
-            map.retain(|name, _| !MARKS.contains(&name.as_str()));
+            map.retain(|name, _| !marks.contains(&name.as_str()));
         }
     }
 }

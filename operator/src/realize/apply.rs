@@ -137,6 +137,9 @@ impl Round<'_> {
                 self.apply_one(built).await;
             }
             self.await_wave(&objects);
+            if !self.findings.forbidden.is_empty() {
+                self.find_forbidden(&rest).await;
+            }
             if !self.findings.is_empty() {
                 return;
             }
@@ -144,6 +147,23 @@ impl Round<'_> {
         }
         if self.leave_namespaces().await {
             self.prune(&kept).await;
+        }
+    }
+
+    /// Notes the missing rights for later waves too, by a dry run, so that one change of the chart's values is enough.
+    async fn find_forbidden(&mut self, later: &[BuiltObject]) {
+        let dry_run = applying().dry_run();
+        for BuiltObject {
+            id,
+            version,
+            object,
+            ..
+        } in later
+        {
+            let tried = self.host.objects.apply(id, version, object, &dry_run).await;
+            if tried.is_err_and(|error| error.lacks_rights()) {
+                self.findings.forbidden.insert(id.group_kind());
+            }
         }
     }
 
@@ -229,6 +249,8 @@ impl Round<'_> {
             leave_count(&mut built, live);
         }
         self.mark_as_found(&mut built);
+        self.check_token(&built)?;
+        self.keep_running_fences(&mut built).await?;
         self.busy = true;
         let BuiltObject { id, version, .. } = &built;
         let answer = match self.apply_fields(&built, &applying()).await {

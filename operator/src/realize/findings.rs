@@ -4,7 +4,9 @@ use std::{collections::BTreeSet, time::Duration};
 
 use hanse_core::{
     health::bounded,
+    rights,
     slice::{PlacementPhase, PlacementReport},
+    workload::GroupKind,
 };
 
 use super::{
@@ -20,11 +22,16 @@ pub(super) const WATCH_FAILED: Duration = Duration::from_secs(5);
 /// How soon a placement that the API server refused is applied again, if nothing that is watched changed.
 const APPLY_AGAIN: Duration = Duration::from_mins(5);
 
+/// How soon a placement that RBAC refused is applied again. The operator may not watch roles.
+const RIGHTS_AGAIN: Duration = Duration::from_secs(10);
+
 /// What is not as it should be.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     /// Objects that could not be applied, and why.
     pub(super) refused: Vec<String>,
+    /// The kinds that RBAC did not let the operator apply.
+    pub(super) forbidden: BTreeSet<GroupKind>,
     /// Whether the same calls may succeed without any change.
     pub(super) transient: bool,
     /// Whether the API server is the cause, and neither the workload nor a webhook.
@@ -39,6 +46,10 @@ pub(super) struct Findings {
 
 impl Findings {
     pub(super) fn refuse_object(&mut self, id: &ObjectId, version: &str, error: &CallError) {
+        if error.lacks_rights() {
+            self.forbidden.insert(id.group_kind());
+            return;
+        }
         self.waits_for.extend(waits::reasons(id, version, error));
         self.refuse(id, error);
     }
@@ -59,7 +70,7 @@ impl Findings {
     /// Puts into the report what was found. Returns whether that is why the placement is not ready.
     pub(super) fn explain(&self, report: &mut PlacementReport) -> bool {
         // What waits for a task that has failed waits for a change of it.
-        let has_failed = report.phase == PlacementPhase::Failed && self.refused.is_empty();
+        let has_failed = report.phase == PlacementPhase::Failed && !self.has_refusals();
         if let Some(message) = self.words().filter(|_| !has_failed) {
             report.phase = self.phase();
             report.message = bounded(&message);
@@ -74,17 +85,19 @@ impl Findings {
 
     /// What is wrong or waited for, in one line; `None` if everything is done.
     fn words(&self) -> Option<String> {
-        if self.refused.is_empty() {
+        if !self.has_refusals() {
             return self.waiting.as_ref().map(|what| format!("waiting: {what}"));
         }
-        Some(self.refused.join("; "))
+        let mut refusals = Vec::from_iter(rights::missing(&self.forbidden));
+        refusals.extend_from_slice(&self.refused);
+        Some(refusals.join("; "))
     }
 
     fn phase(&self) -> PlacementPhase {
-        match (self.refused.is_empty(), self.is_outage) {
-            (true, _) => PlacementPhase::Applied,
-            (false, true) => PlacementPhase::Failed,
-            (false, false) => PlacementPhase::Refused,
+        match (self.has_refusals(), self.is_outage) {
+            (false, _) => PlacementPhase::Applied,
+            (true, true) => PlacementPhase::Failed,
+            (true, false) => PlacementPhase::Refused,
         }
     }
 
@@ -93,7 +106,9 @@ impl Findings {
         let set_back = self.contested.iter().map(|(_, wait)| *wait).min();
         if self.transient {
             Next::Retry
-        } else if !self.refused.is_empty() {
+        } else if !self.forbidden.is_empty() {
+            Next::After(RIGHTS_AGAIN)
+        } else if self.has_refusals() {
             Next::After(APPLY_AGAIN)
         } else if self.waiting.is_some() {
             Next::After(WATCH_FAILED)
@@ -104,9 +119,13 @@ impl Findings {
         }
     }
 
+    pub(super) fn has_refusals(&self) -> bool {
+        !self.refused.is_empty() || !self.forbidden.is_empty()
+    }
+
     /// Whether everything is done.
     pub(super) fn is_empty(&self) -> bool {
-        self.refused.is_empty() && self.waiting.is_none()
+        !self.has_refusals() && self.waiting.is_none()
     }
 }
 

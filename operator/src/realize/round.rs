@@ -196,10 +196,10 @@ impl Host {
             findings,
             busy,
         } = self.apply(built).await;
-        match (findings.refused.is_empty(), busy) {
-            (true, true) => timer.applied(),
-            (true, false) => timer.idle(),
-            (false, _) => drop(timer),
+        match (findings.has_refusals(), busy) {
+            (false, true) => timer.applied(),
+            (false, false) => timer.idle(),
+            (true, _) => drop(timer),
         }
         self.live.watch(inventory.kinds());
         self.waits.set(key, &findings.waits_for);

@@ -15,6 +15,7 @@ use super::{
     apply::{Round, leave_count},
     build::{Built, BuiltObject, build},
     host::Host,
+    marks::workload_of,
     object_id::ObjectId,
     owned::light,
     used::users_of,
@@ -120,6 +121,8 @@ impl Round<'_> {
             leave_count(built, &before);
         }
         self.mark_as_found(built);
+        self.check_token(built)?;
+        self.keep_running_fences(built).await?;
         let without_storing = PatchParams {
             dry_run: true,
             ..applying()
@@ -144,6 +147,10 @@ impl Round<'_> {
     async fn removal(&self, id: &ObjectId, version: &str) -> Option<Effect> {
         let (objects, key) = (&self.host.objects, self.key());
         let found = objects.get(id, version).await.ok()??;
+        // An inventory also names objects that were never applied, and somebody else may have taken the name since.
+        if workload_of(&found.metadata).as_ref() != Some(key) {
+            return None;
+        }
         let is_used = matches!(users_of(objects, key, id, &found).await, Ok(Some(_)));
         if is_used || self.host.heirs(key).contains_key(&id.manifest()) {
             return None;
