@@ -3,6 +3,7 @@
 use std::{
     io::{self, IsTerminal as _, Write as _},
     process::ExitCode,
+    time::Duration,
 };
 
 use anyhow::{Context, ensure};
@@ -11,12 +12,17 @@ use hanse_operator::{
     backup,
     environment::Environment,
     fence,
-    ops::telemetry,
+    ops::{probe, telemetry},
     peer::TcpNetwork,
     run::Operator,
     settings::{Action, Arguments, FenceArguments, LogFormat, RunArguments, VolumeArguments},
 };
-use tracing::info;
+use kube::config::Kubeconfig;
+use tracing::{info, warn};
+
+/// A connection that is opened before kube-proxy has written its rules, as after a power cut, never gets an answer. Only a new one
+/// does. Two seconds allow for one lost SYN.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -25,6 +31,7 @@ async fn main() -> ExitCode {
         Action::Fence(arguments) => fence(arguments).await,
         Action::Backup(volume) => back_up(volume).await,
         Action::Restore(volume) => restore(&volume),
+        Action::Ready { addresses } => probe::await_ready(&addresses).await,
         Action::Crds => print_crds(),
     };
     match result {
@@ -75,6 +82,12 @@ async fn fence(arguments: FenceArguments) -> anyhow::Result<()> {
 /// Runs one operator with this machine's sockets, clock and randomness until it is asked to stop.
 async fn run(arguments: RunArguments) -> anyhow::Result<()> {
     telemetry::init(arguments.log_format)?;
+    for flag in arguments.ignored_flags() {
+        warn!(
+            flag,
+            "this flag is ignored: the timings of Raft are derived now; remove it"
+        );
+    }
     // kube and tonic both use rustls. Installing the provider here keeps either from selecting one.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let network = TcpNetwork {
@@ -97,7 +110,7 @@ async fn run(arguments: RunArguments) -> anyhow::Result<()> {
 async fn client(arguments: &RunArguments) -> anyhow::Result<kube::Client> {
     let mut config = match &arguments.kubeconfig {
         Some(path) => {
-            let kubeconfig = kube::config::Kubeconfig::read_from(path)
+            let kubeconfig = Kubeconfig::read_from(path)
                 .with_context(|| format!("failed to read --kubeconfig {}", path.display()))?;
             kube::Config::from_custom_kubeconfig(
                 kubeconfig,
@@ -111,7 +124,36 @@ async fn client(arguments: &RunArguments) -> anyhow::Result<kube::Client> {
     };
     // The callers retry by themselves, with the current state. Retries in the client would send an outdated request.
     config.default_retry = false;
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    // kube takes `HTTPS_PROXY` for every API server, whatever `NO_PROXY` says. An operator is beside its API server.
+    if !names_proxy(arguments) {
+        config.proxy_url = None;
+    }
     kube::Client::try_from(config).context("failed to make a client of the API server")
+}
+
+/// Whether the current cluster of the kubeconfig has a `proxy-url`.
+fn names_proxy(arguments: &RunArguments) -> bool {
+    let read = match &arguments.kubeconfig {
+        Some(path) => Kubeconfig::read_from(path),
+        None => Kubeconfig::read(),
+    };
+    read.ok().and_then(proxy_url).is_some()
+}
+
+fn proxy_url(kubeconfig: Kubeconfig) -> Option<String> {
+    let current = kubeconfig.current_context?;
+    let context = kubeconfig
+        .contexts
+        .into_iter()
+        .find(|it| it.name == current)?
+        .context?;
+    let cluster = kubeconfig
+        .clusters
+        .into_iter()
+        .find(|it| it.name == context.cluster)?
+        .cluster?;
+    cluster.proxy_url.filter(|url| !url.is_empty())
 }
 
 /// Ends when the process is asked to stop, by a terminal or by the kubelet.

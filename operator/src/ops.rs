@@ -11,6 +11,7 @@ pub mod metrics;
 mod news;
 pub mod notify;
 pub mod passes;
+pub mod probe;
 pub mod readiness;
 pub mod telemetry;
 pub mod webhook;

@@ -45,6 +45,12 @@ pub enum Action {
     Restore(VolumeArguments),
     /// Print the custom resource definitions as YAML.
     Crds,
+    /// Wait up to a minute until the operators at these addresses are ready. `helm test` runs this.
+    Ready {
+        /// HOST:PORT of an operator's --admin-listen
+        #[arg(required = true)]
+        addresses: Vec<String>,
+    },
 }
 
 /// Where an operator keeps what it must not lose.
@@ -135,6 +141,15 @@ pub struct RunArguments {
     /// most a third of the lease
     #[arg(long, env = "HANSE_HEARTBEAT", value_parser = humantime::parse_duration)]
     pub heartbeat: Option<Duration>,
+    /// Ignored: the timings of Raft are derived by the operator
+    #[arg(long, env = "HANSE_RAFT_HEARTBEAT", value_parser = humantime::parse_duration)]
+    pub raft_heartbeat: Option<Duration>,
+    /// Ignored: the timings of Raft are derived by the operator
+    #[arg(long, env = "HANSE_ELECTION_MIN", value_parser = humantime::parse_duration)]
+    pub election_min: Option<Duration>,
+    /// Ignored: the timings of Raft are derived by the operator
+    #[arg(long, env = "HANSE_ELECTION_MAX", value_parser = humantime::parse_duration)]
+    pub election_max: Option<Duration>,
     /// The image of this operator, for the containers that `failover.fencing: Sidecar` adds to pods
     #[arg(long, env = "HANSE_FENCE_IMAGE", requires = "fence_ask")]
     pub fence_image: Option<String>,
@@ -250,6 +265,17 @@ impl RunArguments {
             memory: self.memory_limit.unwrap_or(0),
             fence: self.fence(),
         })
+    }
+
+    /// The flags that are set and have no effect.
+    pub fn ignored_flags(&self) -> impl Iterator<Item = &'static str> {
+        [
+            self.raft_heartbeat.and(Some("--raft-heartbeat")),
+            self.election_min.and(Some("--election-min")),
+            self.election_max.and(Some("--election-max")),
+        ]
+        .into_iter()
+        .flatten()
     }
 
     fn groups(&self) -> anyhow::Result<Groups> {
