@@ -132,7 +132,7 @@ pub struct FederationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub election_timeout_milliseconds: Option<i64>,
-    /// When the operator of this cluster last wrote this, which it does every two minutes at least. If it is older, all that Hanse shows in
+    /// When the operator of this cluster last wrote this, which it does every ten seconds at least. If it is older, all that Hanse shows in
     /// this cluster may be.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported_time: Option<Time>,

@@ -21,7 +21,7 @@ const SUCCEEDED: &str = "the ledger went on without a majority of its voters, an
                          if these voters are gone for good, run `kubectl hanse recover";
 
 /// How often the status is written if nothing in it changes, so that whoever reads it knows that there is an operator.
-pub(super) const REPORTS_EVERY: Duration = Duration::from_mins(1);
+pub(super) const REPORTS_EVERY: Duration = Duration::from_secs(5);
 
 /// How many members are named for which the brake holds.
 const MOST_HELD_BACK: usize = 10;
@@ -108,7 +108,7 @@ pub(super) fn status(
 pub(super) fn is_due(before: &FederationStatus, now: &Time) -> bool {
     let age = |time: &Time| now.0.duration_since(time.0).unsigned_abs();
     let reported = before.reported_time.as_ref();
-    reported.is_none_or(|reported| age(reported) >= REPORTS_EVERY)
+    reported.is_none_or(|reported| age(reported) >= REPORTS_EVERY / 2)
 }
 
 /// Whether the ledger is longer, and all else is as before.

@@ -229,7 +229,7 @@ spec:
                 - Lost
                 type: string
               reportedTime:
-                description: When the operator of this cluster last wrote this, which it does every two minutes at least. If it is older, all that Hanse shows in this cluster may be.
+                description: When the operator of this cluster last wrote this, which it does every ten seconds at least. If it is older, all that Hanse shows in this cluster may be.
                 format: date-time
                 type: string
               role:

@@ -19,8 +19,11 @@ use crate::{
     prose::{clean, count},
 };
 
-/// The operator reports every two minutes at least.
-const REPORTS_WITHIN: SignedDuration = SignedDuration::from_mins(3);
+/// An operator reports every ten seconds at least. Five more are for its standby to take over.
+const REPORTS_WITHIN: SignedDuration = SignedDuration::from_secs(15);
+
+/// An operator that knows a level below 3 reports every two minutes at least.
+const OLD_REPORTS_WITHIN: SignedDuration = SignedDuration::from_mins(3);
 
 /// With fewer, losing one voter stops all decisions.
 const VOTERS_TO_SURVIVE_A_LOSS: usize = 3;
@@ -50,6 +53,8 @@ pub(super) struct FederationRow {
     pub(super) owner: Option<String>,
     pub(super) role: Option<FederationRole>,
     pub(super) lease: Option<Lease>,
+    /// The workloads of all owners that are placed on this member.
+    pub(super) hosting: i32,
     /// When the operator of this cluster last reported, if that is long ago.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) silent_since: Option<Time>,
@@ -82,9 +87,14 @@ impl FederationRow {
         let own = members.iter().find(|row| Some(row.name_any()) == member);
         let own = own.and_then(|row| row.status.as_ref());
         let denied = |it: &&Condition| it.type_ == VERIFIED && it.status == ConditionStatus::False;
-        let is_old = |it: &Time| now.duration_since(it.0) > REPORTS_WITHIN;
+        let patience = if own.and_then(|status| status.level) >= Some(3) {
+            REPORTS_WITHIN
+        } else {
+            OLD_REPORTS_WITHIN
+        };
+        let reported = reported_time.map(|it| written.unwrap_or(it));
+        let silent_since = reported.filter(|it| now.duration_since(it.0) > patience);
         Self {
-            silent_since: reported_time.map(|it| written.unwrap_or(it)).filter(is_old),
             revoked: revocation(&conditions).map(|it| clean(&it.message)),
             contradiction: conditions.iter().find(denied).map(|it| clean(&it.message)),
             id,
@@ -96,7 +106,11 @@ impl FederationRow {
             head,
             term,
             owner: own.and_then(|status| status.owner.clone()),
-            lease: own.and_then(|status| status.lease),
+            lease: own
+                .and_then(|status| status.lease)
+                .filter(|_| silent_since.is_none()),
+            hosting: own.map_or(0, |status| status.workloads),
+            silent_since,
             member,
             role,
         }

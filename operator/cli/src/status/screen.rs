@@ -42,6 +42,13 @@ fn verdict(report: &Report, paint: Paint) -> String {
     let word = paint.text(mood, word);
     if report.findings.is_empty() {
         let told = match report.workloads.len() {
+            0 if report.federation.hosting > 0 => {
+                let hosted = usize::try_from(report.federation.hosting).unwrap_or_default();
+                format!(
+                    "this cluster hosts {} of other owners or namespaces",
+                    count(hosted, "workload")
+                )
+            }
             0 => "there is no workload yet".to_owned(),
             number => format!(
                 "{} ready, able to survive the loss of any one member",
@@ -154,7 +161,10 @@ fn members(counts: &MemberCounts, lost: &[LostMember], now: Timestamp, paint: Pa
 
 fn workloads(rows: &[WorkloadRow], paint: Paint) -> String {
     if rows.is_empty() {
-        return field("Workloads", "none; kubectl apply a FederatedWorkload");
+        return field(
+            "Workloads",
+            "none of your own; kubectl apply a FederatedWorkload",
+        );
     }
     let mut table = Table::new(&["NAMESPACE", "NAME", "READY", "DESIRED", "HOSTS", "SURVIVES"]);
     for row in rows {

@@ -225,3 +225,35 @@ fn a_leader_that_is_not_believed_and_a_missing_standby_are_risks() {
     );
     assert_eq!(report.safety, Safety::AtRisk);
 }
+
+/// The screen of a member that hosts two guests, whose operator knows `level` and last reported `age` seconds ago.
+fn screen_of_a_host(level: i32, age: u64) -> String {
+    let mut federation = testing::federation(Quorum::Healthy, &VOTERS);
+    federation.status.as_mut().unwrap().reported_time =
+        Some(Time(testing::now() - Duration::from_secs(age)));
+    let mut own = testing::member(VOTERS[0], "acme", Lease::Held);
+    let status = own.status.as_mut().unwrap();
+    (status.level, status.workloads) = (Some(level), 2);
+    let objects = Objects {
+        federation,
+        members: vec![own],
+        workloads: Vec::new(),
+    };
+    screen::render(
+        &Report::of(objects, testing::now()),
+        testing::now(),
+        Paint::Plain,
+    )
+}
+
+#[test]
+fn a_host_names_its_guests_and_is_failing_soon_after_its_operator_falls_silent() {
+    let safe = Some("SAFE: this cluster hosts 2 workloads of other owners or namespaces");
+    assert_eq!(screen_of_a_host(3, 15).lines().next(), safe);
+    assert_eq!(screen_of_a_host(2, 70).lines().next(), safe);
+    let silent = screen_of_a_host(3, 16);
+    assert!(
+        silent.starts_with("FAILING\n") && silent.contains("lease Unknown"),
+        "{silent}"
+    );
+}
