@@ -24,6 +24,8 @@ pub enum Question {
     },
     /// Which members were lost, and what that cost.
     Outages {},
+    /// Whether the operator has its rights, and whether the voters reach one another.
+    Check {},
     /// How far the drain of this cluster's member has come.
     Drain {},
     /// What would change in each member if this `FederatedWorkload` were applied, as its hosts find out.

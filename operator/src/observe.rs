@@ -35,11 +35,13 @@ use self::definitions::Definitions;
 use crate::{
     cluster::{Cluster, Local},
     identity::KeptMembership,
+    peer::Peers,
     uplink::Uplink,
 };
 
 mod answered;
 mod capacity;
+mod checkup;
 mod copy;
 mod definitions;
 mod edit;
@@ -94,6 +96,8 @@ pub struct Given<'a> {
     pub memory: u64,
     /// What this member knows of others.
     pub membership: &'a KeptMembership,
+    /// Its connections to other members.
+    pub peers: &'a Peers,
 }
 
 /// Observes until `stop`.
@@ -134,6 +138,6 @@ pub async fn run(
         revocation::run(uplink, &local.members, &problems.members, stop),
         timings::run(cluster, uplink, &local.federations, &problems.timings, stop),
         invitations::run(cluster, uplink, stop),
-        questions::run(cluster, uplink, &definitions, stop),
+        questions::run(cluster, uplink, given.peers, &definitions, stop),
     );
 }

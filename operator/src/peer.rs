@@ -17,6 +17,7 @@
 //! * [`client`]: dialling, and detecting that a peer is gone.
 //! * [`redirect`]: a refusal that names the voters to ask instead. [`succession`]: one that offers another ledger to follow.
 //!   [`revocation`]: that of a member that was revoked.
+//! * [`reachability`]: which voters reach one another.
 //! * [`proto`]: the messages, and [`codec`]: how those between members and voters are encoded.
 
 pub mod address;
@@ -27,6 +28,7 @@ pub mod credentials;
 mod handshakes;
 pub mod network;
 pub mod proto;
+pub mod reachability;
 pub mod redirect;
 pub mod refusals;
 pub mod revocation;

@@ -1,12 +1,13 @@
 //! The command line as a whole: the options of every command and the commands.
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use hanse_crds::names::DEFAULT_NAMESPACE;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::{
-    audit, backup, connect, cordon, diff, drain, explain, failure::Failure, history, invite,
-    members, outages, output::Streams, rebalance, recover, restore, revoke, simulate, status, wrap,
+    audit, backup, check, completion, connect, cordon, diff, drain, explain, failure::Failure,
+    history, invite, members, outages, output::Streams, rebalance, recover, restore, revoke,
+    simulate, status, wrap,
 };
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, \
@@ -32,6 +33,7 @@ pub(crate) struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     Status(status::Status),
+    Check(check::Check),
     Members(members::Members),
     Explain(explain::Explain),
     History(history::History),
@@ -49,6 +51,7 @@ enum Command {
     Backup(backup::Backup),
     Restore(restore::Restore),
     Recover(recover::Recover),
+    Completion(completion::Completion),
 }
 
 impl Arguments {
@@ -56,6 +59,9 @@ impl Arguments {
         let namespace = self.connection.namespace.as_deref();
         if let Command::Wrap(wrap) = &self.command {
             return wrap::run(namespace, wrap, streams);
+        }
+        if let Command::Completion(asked) = &self.command {
+            return completion::run(Self::command(), asked, streams);
         }
         let connect = async || connect::client(&self.connection).await;
         if let Command::Audit(audit) = &self.command {
@@ -68,6 +74,8 @@ impl Arguments {
         let usual = namespace.or(Some(&of_context));
         match self.command {
             Command::Status(status) => status::run(client, namespace, &status, streams).await,
+            Command::Check(check) => check::run(client, of_operator, &check, streams).await,
+            Command::Completion(asked) => completion::run(Self::command(), &asked, streams),
             Command::Members(members) => members::run(client, &members, streams).await,
             Command::Explain(explain) => explain::run(client, usual, &explain, streams).await,
             Command::History(history) => history::run(client, usual, &history, streams).await,
@@ -94,8 +102,6 @@ impl Arguments {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
 
     fn help(path: &[&str]) -> String {

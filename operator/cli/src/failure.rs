@@ -62,6 +62,8 @@ pub(crate) enum Failure {
     Revoked,
     #[error("the status is FAILING")]
     Failing,
+    #[error("{} failed", prose::count(*failed, "check"))]
+    ChecksFailed { failed: usize },
     #[error("{} would not run as it should", prose::count(*workloads, "workload"))]
     WouldFail { workloads: usize },
     #[error("{} would have other objects, or refuse them", prose::count(*members, "member"))]
@@ -215,6 +217,7 @@ impl Failure {
             | Self::HasQuorum
             | Self::Revoked
             | Self::Failing
+            | Self::ChecksFailed { .. }
             | Self::WouldFail { .. }
             | Self::Differs { .. }
             | Self::NoWorkload { .. }
@@ -274,6 +277,7 @@ impl Failure {
             }
             Self::TimedOut { hint, .. } => hint.clone(),
             Self::Failing
+| Self::ChecksFailed { .. }
             | Self::HasQuorum
             | Self::Revoked
             | Self::WouldFail { .. }

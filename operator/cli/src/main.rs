@@ -3,6 +3,7 @@
 //! ```text
 //! arguments ──► connect ──► status   objects ──► Report ──► text, JSON or YAML     (pure after the reading)
 //!               (client)    members  objects ──► rows   ──► text, JSON or YAML     (pure after the reading)
+//!                           check    objects, ConfigMap ──► operator ──► voters ──► lines
 //!                           audit verify   objects ──► signatures ──► text
 //!                           invite   Secret  ──► operator ──► token
 //!                           revoke   annotation ──► operator ──► status
@@ -29,6 +30,8 @@ use clap::Parser;
 mod arguments;
 mod audit;
 mod backup;
+mod check;
+mod completion;
 mod confirm;
 mod connect;
 mod container;

@@ -7,6 +7,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    checkup::Checkup,
     command::SignedCommand,
     id::{MemberName, WorkloadKey},
     schedule::{
@@ -93,6 +94,11 @@ pub enum Answer {
     Tried {
         /// What came of it in each member.
         members: Vec<Alike>,
+    },
+    /// To `kubectl hanse check`. The member's own operator answers, also without a leader.
+    Checked {
+        /// Its findings.
+        checkup: Checkup,
     },
     /// There is none.
     Refused {

@@ -27,6 +27,7 @@
 //! - [`suspicion`]: who is silent for longer than usual, which is not yet lost.
 //! - [`schedule`]: what should run where, and [`reason`]: why.
 //! - [`inquiry`]: what a member may ask about it, and [`trial`]: what only hosts can answer.
+//! - [`checkup`]: the findings of an operator about its rights and its peers.
 //! - [`quorum`]: who should vote, and [`election`]: when a voter stands for election.
 //! - [`slice`]: the part of it that one member receives.
 //! - [`health`]: how a host's objects are doing.
@@ -39,6 +40,7 @@ pub mod backup;
 pub mod capacity;
 pub mod chain;
 pub mod checkpoint;
+pub mod checkup;
 pub mod command;
 pub mod description;
 pub mod domain;

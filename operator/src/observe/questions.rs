@@ -21,7 +21,8 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    definitions::Definitions, hosting_policy::grants_of, member::attributes_of, spec::domain_of,
+    checkup, definitions::Definitions, hosting_policy::grants_of, member::attributes_of,
+    spec::domain_of,
 };
 use crate::{
     cluster::{
@@ -30,6 +31,7 @@ use crate::{
         merging, optional,
         watched::{ObjectKey, Watched},
     },
+    peer::Peers,
     uplink::Uplink,
 };
 
@@ -40,6 +42,7 @@ const MAX_ANSWER_BYTES: usize = 900 * 1024;
 pub(super) async fn run(
     cluster: &Cluster,
     uplink: &Uplink,
+    peers: &Peers,
     definitions: &Definitions,
     stop: &CancellationToken,
 ) {
@@ -53,6 +56,7 @@ pub(super) async fn run(
         agenda.work(1, stop, |key| round(
             cluster,
             uplink,
+            peers,
             definitions,
             &maps,
             key
@@ -63,6 +67,7 @@ pub(super) async fn run(
 async fn round(
     cluster: &Cluster,
     uplink: &Uplink,
+    peers: &Peers,
     definitions: &Definitions,
     maps: &Watched<ConfigMap>,
     key: ObjectKey,
@@ -83,7 +88,7 @@ async fn round(
         definitions,
         trial: &|key, spec| uplink.trial(key, spec),
     };
-    let answer = answer(cluster, uplink, &map, &known).await;
+    let answer = answer(cluster, uplink, peers, &map, &known).await;
     match write(cluster, maps, &map, &answer).await {
         Ok(()) => Next::Done,
         Err(error) => {
@@ -101,12 +106,22 @@ struct Known<'a> {
     trial: &'a (dyn Fn(WorkloadKey, WorkloadSpec) -> inquiry::Question + Sync),
 }
 
-async fn answer(cluster: &Cluster, uplink: &Uplink, map: &ConfigMap, known: &Known<'_>) -> Answer {
+async fn answer(
+    cluster: &Cluster,
+    uplink: &Uplink,
+    peers: &Peers,
+    map: &ConfigMap,
+    known: &Known<'_>,
+) -> Answer {
     let text = map
         .data
         .as_ref()
         .and_then(|data| data.get(names::QUESTION_KEY));
-    let question = match read(text.map_or("", String::as_str), &cluster.member, known) {
+    let text = text.map_or("", String::as_str);
+    if matches!(serde_json::from_str(text), Ok(Question::Check {})) {
+        return checkup::answer(&cluster.client, peers, known.slice).await;
+    }
+    let question = match read(text, &cluster.member, known) {
         Ok(question) => question,
         Err(reason) => return Answer::Refused { reason },
     };
@@ -135,6 +150,7 @@ fn read(text: &str, member: &MemberName, known: &Known<'_>) -> Result<inquiry::Q
             Ok(inquiry::Question::History { workload })
         }
         Question::Outages {} => Ok(inquiry::Question::Outages),
+        Question::Check {} => Err("a check is no question for the leader".to_owned()),
         Question::Drain {} => Ok(inquiry::Question::Drain),
         Question::Diff { workload } => {
             let (key, spec) = put(&owner, &parsed(&workload)?, known)?;

@@ -68,6 +68,12 @@ pub struct Peers {
     channels: Mutex<Channels>,
 }
 
+impl std::fmt::Debug for Peers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Peers").finish_non_exhaustive()
+    }
+}
+
 #[derive(Default)]
 struct Channels {
     /// Incremented with every use; the entry with the smallest number is the least recently used.

@@ -100,6 +100,7 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
         environment,
         credentials,
         membership,
+        peers,
         uplink,
         stop,
     } = member;
@@ -112,6 +113,7 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
         level: environment.build.level,
         memory: settings.memory,
         membership,
+        peers,
     };
     let reported = Reported {
         local: &local,

@@ -39,7 +39,12 @@ use crate::{
     identity::{KeptMembership, Membership},
     peer::{
         Credentials, MAX_MESSAGE_BYTES, MAX_STRANGER_MESSAGE_BYTES, MemberKeys, Peer, PeerKey,
-        Peers, Services, proto::federation::federation_server::FederationServer, server,
+        Peers, Services,
+        proto::federation::{
+            federation_server::FederationServer, reachability_server::ReachabilityServer,
+        },
+        reachability::ReachabilityService,
+        server,
     },
     replicate::{
         compaction::{MOST_BYTES, keep_compacting},
@@ -338,11 +343,13 @@ impl SeatKeeper {
         let federation = FederationServer::new(FederationService(sessions));
         let small = MAX_STRANGER_MESSAGE_BYTES;
         let few = federation.clone().max_decoding_message_size(small);
+        let reachability = ReachabilityService::new(self.peers.clone(), self.uplink.slice());
         let services = Services {
             // A replica may know from its log alone who votes, and has to answer.
             strangers: Routes::new(few).add_service(raft.clone().max_decoding_message_size(small)),
             members: Routes::new(federation.max_decoding_message_size(MAX_MESSAGE_BYTES))
-                .add_service(raft),
+                .add_service(raft)
+                .add_service(ReachabilityServer::new(reachability)),
             is_voter: self.known_voters().0,
         };
         let voters = self.membership.now().voters.into_iter();

@@ -1,0 +1,238 @@
+//! The checks of an installed member, from its objects and its operator's findings. Pure.
+
+use std::collections::BTreeMap;
+
+use hanse_core::checkup::{Checkup, Probe};
+use hanse_crds::{FederationStatus, Member, MemberStatus, Quorum};
+
+use super::line::Line;
+use crate::{federation::named, prose::count};
+
+pub(super) struct Membership {
+    pub(super) federation: FederationStatus,
+    pub(super) members: Vec<Member>,
+    pub(super) checkup: Checkup,
+}
+
+impl Membership {
+    pub(super) fn lines(&self) -> Vec<Line> {
+        let mut lines = vec![self.version(), self.rights(), self.address(), self.quorum()];
+        lines.extend(self.links());
+        lines.push(self.majority("owner", |member| member.status.as_ref()?.owner.as_deref()));
+        lines.push(self.majority("provider", |member| member.spec.provider.as_deref()));
+        lines
+    }
+
+    fn own_name(&self) -> &str {
+        self.federation.member.as_deref().unwrap_or_default()
+    }
+
+    fn status_of(&self, name: &str) -> Option<&MemberStatus> {
+        named(&self.members, name).ok()?.status.as_ref()
+    }
+
+    fn address_of(&self, name: &str) -> Option<&str> {
+        self.status_of(name)?
+            .address
+            .as_deref()
+            .filter(|address| !address.is_empty())
+    }
+
+    fn version(&self) -> Line {
+        let plugin = env!("CARGO_PKG_VERSION");
+        let operator = self
+            .status_of(self.own_name())
+            .and_then(|status| status.version.as_deref())
+            .unwrap_or("unknown");
+        if operator == plugin {
+            return Line::passed(
+                "operator",
+                &format!("answers, and has version {plugin} like this plugin"),
+            );
+        }
+        Line::warning(
+            "operator",
+            &format!("has version {operator}, and this plugin {plugin}"),
+            "upgrade the older of the two",
+        )
+    }
+
+    fn rights(&self) -> Line {
+        let Checkup {
+            missing_rights,
+            missing_workload_rights,
+            ..
+        } = &self.checkup;
+        if !missing_rights.is_empty() {
+            let message = format!("the operator may not {}", missing_rights.join(", "));
+            return Line::failed(
+                "rights",
+                &message,
+                "run `helm upgrade` with `rbac.create=true`, or add these rights to your own ClusterRole",
+            );
+        }
+        if !missing_workload_rights.is_empty() {
+            let message = format!(
+                "the operator may not {}, as usual applications need",
+                missing_workload_rights.join(", ")
+            );
+            return Line::warning(
+                "rights",
+                &message,
+                "remove `rbac.kinds` from your values, or add these kinds to `rbac.extraKinds`",
+            );
+        }
+        Line::passed("rights", "the operator may run usual applications")
+    }
+
+    fn address(&self) -> Line {
+        let own = self.own_name();
+        let Some(address) = self.address_of(own) else {
+            return Line::warning(
+                "address",
+                "this member has no peer address, so nobody can dial it",
+                "set the chart value `peer.address` if it should vote",
+            );
+        };
+        let remedy = "let the address lead to the Service `hanse-peer` by plain TCP, without TLS termination, and open it to all members; or \
+                      correct the chart value `peer.address`";
+        // The view from outside counts: some load balancers cannot be reached from inside their own cluster.
+        let mut from_outside = Vec::new();
+        for (name, probe) in &self.checkup.peers {
+            if let Probe::Answered { reached } = probe
+                && name != own
+            {
+                from_outside.push(reached.contains(own));
+            }
+        }
+        match self.checkup.peers.get(own) {
+            None => Line::warning(
+                "address",
+                "not checked: too many members offer to vote",
+                "run the check again when this member votes",
+            ),
+            Some(_) if from_outside.contains(&true) => {
+                Line::passed("address", &format!("{address} leads here"))
+            }
+            Some(Probe::Unreachable { error }) => Line::failed(
+                "address",
+                &format!("{address} does not lead here: {error}"),
+                remedy,
+            ),
+            Some(_) if from_outside.is_empty() => Line::passed(
+                "address",
+                &format!("{address} leads here from inside this cluster"),
+            ),
+            Some(_) => Line::failed(
+                "address",
+                &format!("no other member reaches {address}"),
+                remedy,
+            ),
+        }
+    }
+
+    fn quorum(&self) -> Line {
+        let voters = self.federation.voters.len();
+        match self.federation.quorum {
+            None | Some(Quorum::Lost) => Line::failed(
+                "quorum",
+                "no majority of the voters answers",
+                "bring a voter back, or see `kubectl hanse recover --help`",
+            ),
+            Some(Quorum::Degraded) => Line::warning(
+                "quorum",
+                "some voters do not vote",
+                "`kubectl hanse status` names them and the reason",
+            ),
+            Some(Quorum::Healthy) if voters < 3 => Line::warning(
+                "quorum",
+                &format!("{} cannot survive a loss", count(voters, "voter")),
+                "invite members until three have a `peer.address`: kubectl hanse invite --owner OWNER",
+            ),
+            Some(Quorum::Healthy) => Line::passed("quorum", &format!("all {voters} voters vote")),
+        }
+    }
+
+    /// One line for each broken link, or one for all if none is.
+    fn links(&self) -> Vec<Line> {
+        let own = self.own_name();
+        let mut lines = Vec::new();
+        for (from, probe) in self.checkup.peers.iter().filter(|(name, _)| *name != own) {
+            match probe {
+                Probe::Unreachable { error } => {
+                    lines.push(self.broken_link(own, from, &format!(": {error}")));
+                }
+                Probe::Unsupported => lines.push(Line::warning(
+                    "links",
+                    &format!("not checked from {from}"),
+                    "ask its owner to upgrade its operator",
+                )),
+                Probe::Answered { reached } => {
+                    let missed = self
+                        .checkup
+                        .peers
+                        .keys()
+                        .filter(|to| *to != from && !reached.contains(*to));
+                    lines.extend(missed.map(|to| self.broken_link(from, to, "")));
+                }
+            }
+        }
+        if lines.is_empty() {
+            lines.push(Line::passed("links", "every voter reaches every other"));
+        }
+        lines
+    }
+
+    /// A failure between voters. A member that only offers to vote is no danger to the quorum.
+    fn broken_link(&self, from: &str, to: &str, detail: &str) -> Line {
+        let message = format!("{from} does not reach {to}{detail}");
+        let address = self.address_of(to).unwrap_or("its peer address");
+        let remedy = format!(
+            "if {to} runs, open {address} to the outgoing addresses of {from}: in firewalls, and in its `networkPolicy.peerFrom`"
+        );
+        if self.federation.voters.contains(from) && self.federation.voters.contains(to) {
+            Line::failed("links", &message, &remedy)
+        } else {
+            Line::warning("links", &message, &remedy)
+        }
+    }
+
+    /// Whether the loss of one owner or provider would take the quorum with it.
+    fn majority(&self, domain: &'static str, of: fn(&Member) -> Option<&str>) -> Line {
+        let voters = &self.federation.voters;
+        let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut unknown = Vec::new();
+        for name in voters {
+            match named(&self.members, name)
+                .ok()
+                .and_then(of)
+                .filter(|value| !value.is_empty())
+            {
+                Some(value) => *votes.entry(value).or_default() += 1,
+                None => unknown.push(name.as_str()),
+            }
+        }
+        if let Some((name, held)) = votes.into_iter().find(|(_, held)| held * 2 >= voters.len()) {
+            let message = format!(
+                "'{name}' holds {held} of {}, so its loss ends the quorum",
+                count(voters.len(), "vote")
+            );
+            return Line::warning(
+                domain,
+                &message,
+                &format!("add members of other {domain}s, each with a `peer.address`"),
+            );
+        }
+        if unknown.is_empty() {
+            return Line::passed(
+                domain,
+                &format!("no {domain} holds a majority of the votes"),
+            );
+        }
+        Line::warning(
+            domain,
+            &format!("not known for {}", unknown.join(", ")),
+            "set `spec.provider` of each Member in its own cluster: kubectl edit member NAME",
+        )
+    }
+}
