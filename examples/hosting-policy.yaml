@@ -19,6 +19,9 @@ spec:
         - {group: apps, kind: Deployment}
         - {kind: Service} # no group: the core group
         - {kind: ConfigMap}
+        - {kind: Secret}
+        - {kind: ServiceAccount}
+        - {group: policy, kind: PodDisruptionBudget}
     # Narrower, for a partner you know by name; several grants add up:
     #
     # - name: north-shop

@@ -68,6 +68,10 @@ timings:
   # Without a value, the founder chooses a lease of 5s and a heartbeat of 500ms.
   lease: null
   heartbeat: null
+  # Ignored with a warning: the timings of Raft are derived by the operator.
+  raftHeartbeat: null
+  electionMin: null
+  electionMax: null
 
 notify:
   # The operator posts a JSON event to the URL in this Secret at each failover. It is a Secret because whoever knows the
@@ -108,11 +112,33 @@ rbac:
   # namespace. Workloads of other owners also need a HostingPolicy.
   kinds:
     - apiGroups: [""]
-      resources: [configmaps, services]
+      resources: [configmaps, persistentvolumeclaims, secrets, serviceaccounts, services]
     - apiGroups: [apps]
-      resources: [deployments, statefulsets]
+      resources: [daemonsets, deployments, statefulsets]
     - apiGroups: [batch]
-      resources: [jobs]
+      resources: [cronjobs, jobs]
+    - apiGroups: [autoscaling]
+      resources: [horizontalpodautoscalers]
+    - apiGroups: [policy]
+      resources: [poddisruptionbudgets]
+    - apiGroups: [networking.k8s.io]
+      resources: [ingresses, networkpolicies]
+    - apiGroups: [gateway.networking.k8s.io]
+      resources: [grpcroutes, httproutes, tcproutes, tlsroutes, udproutes]
+    - apiGroups: [route.openshift.io]
+      resources: [routes, routes/custom-host]
+    - apiGroups: [monitoring.coreos.com]
+      resources: [podmonitors, probes, prometheusrules, servicemonitors]
+  # More kinds, without repeating the list above: [{apiGroups: [cert-manager.io], resources: [certificates]}]
+  extraKinds: []
+  # Let workloads contain the charts of operators: roles and bindings (with `escalate` and `bind`), CRDs, admission webhooks and
+  # policies, APIServices, and `list` on every kind. The price: anyone who may write a FederatedWorkload in any cluster of this owner
+  # can become cluster-admin here, and so can a guest whose grant has Role and RoleBinding.
+  operators: false
+
+flowSchema:
+  # Queue the operator's requests apart from those of other ServiceAccounts, so that a busy API server does not delay a failover.
+  enabled: true
 
 resources:
   requests:

@@ -1,6 +1,6 @@
 //! Tests the Helm chart with the real Helm and a real API server.
 //!
-//! The image of the operator does not exist here. So no test waits for a pod; the tests check the objects.
+//! These tests check the objects. `real_pods.rs` runs the pods.
 
 use std::{
     collections::BTreeMap,
@@ -30,12 +30,13 @@ const WITHOUT_MONITORING: [&str; 2] = [
 
 /// The kinds of all objects of a release, except the definitions.
 const KINDS_OF_A_RELEASE: &str = "statefulset,deployment,poddisruptionbudget,service,serviceaccount,role,rolebinding,\
-                                  networkpolicy,secret,clusterrole,clusterrolebinding";
+                                  networkpolicy,secret,clusterrole,clusterrolebinding,flowschema";
 
-const OBJECTS_OF_A_FOUNDER: [&str; 12] = [
+const OBJECTS_OF_A_FOUNDER: [&str; 15] = [
     "statefulset.apps/hanse",
     "deployment.apps/hanse-standby",
     "poddisruptionbudget.policy/hanse",
+    "service/hanse-fence",
     "service/hanse-headless",
     "service/hanse-peer",
     "service/hanse-standby",
@@ -45,6 +46,8 @@ const OBJECTS_OF_A_FOUNDER: [&str; 12] = [
     "networkpolicy.networking.k8s.io/hanse",
     "clusterrole.rbac.authorization.k8s.io/hanse-system:hanse",
     "clusterrolebinding.rbac.authorization.k8s.io/hanse-system:hanse",
+    "flowschema.flowcontrol.apiserver.k8s.io/hanse-system.hanse",
+    "flowschema.flowcontrol.apiserver.k8s.io/hanse-system.hanse-lease",
 ];
 
 /// The environment of a founder's container with `ci/found-values.yaml`, without variables that have `valueFrom`.
@@ -54,7 +57,7 @@ const SETTINGS_OF_A_FOUNDER: [(&str, &str); 20] = [
     ("HANSE_DATA_DIR", "/var/lib/hanse"),
     (
         "HANSE_FENCE_ASK",
-        "hanse-headless.hanse-system.svc:7444,hanse-standby.hanse-system.svc:7444",
+        "hanse-fence.hanse-system.svc:7444,hanse-headless.hanse-system.svc:7444,hanse-standby.hanse-system.svc:7444",
     ),
     (
         "HANSE_FENCE_IMAGE",

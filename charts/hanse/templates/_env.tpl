@@ -15,7 +15,7 @@
   valueFrom:
     resourceFieldRef:
       resource: limits.memory
-{{- if .Values.standby.replicas }}
+{{- if (.Values.standby).replicas }}
 - name: HANSE_SHARED_NAME
   value: {{ include "hanse.fullname" . }}-member
 - name: HANSE_OPERATOR_NAME
@@ -58,7 +58,7 @@
   value: {{ . | quote }}
 {{- end }}
 - name: HANSE_CAPACITY
-  value: {{ .Values.capacity | quote }}
+  value: {{ (.Values.capacity | default "Measured") | quote }}
 {{- /* The operator reads these two only when it founds a federation. */}}
 {{- with .Values.timings.lease }}
 - name: HANSE_LEASE
@@ -81,8 +81,8 @@
 - name: HANSE_FENCE_IMAGE
   value: {{ include "hanse.image" . | quote }}
 - name: HANSE_FENCE_ASK
-  {{- $operators := list "headless" }}
-  {{- if .Values.standby.replicas }}
+  {{- $operators := list "fence" "headless" }}
+  {{- if (.Values.standby).replicas }}
   {{- $operators = append $operators "standby" }}
   {{- end }}
   {{- $addresses := list }}

@@ -9,6 +9,7 @@ metadata:
     {{- else }}
     {{- include "hanse.labels" . | nindent 4 }}
     {{- end }}
+    hanse.dev/operator: {{ include "hanse.fullname" . }}
     {{- with .Values.podLabels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -62,11 +63,14 @@ spec:
         httpGet: {path: /healthz, port: admin}
         periodSeconds: 2
         failureThreshold: 60
+      # A frozen operator stops no `Single`. It is replaced after about 12 s, before a successor starts elsewhere. It cannot
+      # react to SIGTERM either, so it gets no grace period.
       livenessProbe:
         httpGet: {path: /healthz, port: admin}
-        periodSeconds: 10
-        timeoutSeconds: 5
-        failureThreshold: 6
+        periodSeconds: 2
+        timeoutSeconds: 2
+        failureThreshold: 4
+        terminationGracePeriodSeconds: 1
       readinessProbe:
         httpGet: {path: /readyz, port: admin}
         periodSeconds: 5

@@ -22,6 +22,10 @@ spec:
         - {protocol: TCP, port: admin}
       {{- with .Values.networkPolicy.adminFrom }}
       from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: {{ include "hanse.name" $ }}-test
+              app.kubernetes.io/instance: {{ $.Release.Name }}
         {{- toYaml . | nindent 8 }}
       {{- end }}
 {{- end }}

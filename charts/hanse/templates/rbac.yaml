@@ -53,13 +53,26 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list]
-  {{- if eq .Values.capacity "Measured" }}
+  {{- if eq (.Values.capacity | default "Measured") "Measured" }}
   # To measure how much this cluster can still run.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [list, watch]
   {{- end }}
-  {{- range .Values.rbac.kinds }}
+  {{- if .Values.rbac.operators }}
+  # Kubernetes lets nobody grant a right that they lack, except with `escalate` and `bind`.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [clusterrolebindings, clusterroles, rolebindings, roles]
+    verbs: [get, list, watch, create, update, patch, delete, escalate, bind]
+  - apiGroups: [admissionregistration.k8s.io, apiextensions.k8s.io, apiregistration.k8s.io]
+    resources: ["*"]
+    verbs: [get, list, watch, create, update, patch, delete]
+  # A workload's CRD or Namespace is deleted only if it holds no object of others, of any kind.
+  - apiGroups: ["*"]
+    resources: ["*"]
+    verbs: [list]
+  {{- end }}
+  {{- range concat (.Values.rbac.kinds | default list) (.Values.rbac.extraKinds | default list) }}
   - apiGroups:
       {{- toYaml .apiGroups | nindent 6 }}
     resources:
@@ -94,7 +107,7 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch, patch]
-  {{- if .Values.standby.replicas }}
+  {{- if (.Values.standby).replicas }}
   # The operators of this member share its key in a Secret. A Lease names the one that acts.
   - apiGroups: [""]
     resources: [secrets]

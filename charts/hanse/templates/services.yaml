@@ -49,7 +49,26 @@ spec:
       {{- if and (eq .Values.peer.service.type "NodePort") .Values.peer.service.nodePort }}
       nodePort: {{ .Values.peer.service.nodePort }}
       {{- end }}
-{{- if .Values.standby.replicas }}
+---
+# Where fences reach any operator. Unlike the addresses of pods, which DNS caches, this address outlives a restart.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "hanse.fullname" . }}-fence
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "hanse.labels" . | nindent 4 }}
+    app.kubernetes.io/component: fence
+spec:
+  # An operator answers fences before its readiness probe has passed.
+  publishNotReadyAddresses: true
+  selector:
+    hanse.dev/operator: {{ include "hanse.fullname" . }}
+  ports:
+    - name: admin
+      port: 7444
+      targetPort: admin
+{{- if (.Values.standby).replicas }}
 ---
 # What Prometheus scrapes of the standby. No other member connects to it.
 apiVersion: v1

@@ -1,4 +1,4 @@
-{{- if .Values.standby.replicas }}
+{{- if (.Values.standby).replicas }}
 # Another operator of this member. It keeps the member's lease, and acts while the first one is gone.
 apiVersion: apps/v1
 kind: Deployment
@@ -8,8 +8,10 @@ metadata:
   labels:
     {{- include "hanse.labels" . | nindent 4 }}
 spec:
-  replicas: {{ .Values.standby.replicas }}
+  replicas: {{ (.Values.standby).replicas }}
   # An upgrade replaces the first operator at the same time. So the old standby goes only when the new one is ready.
+  # Fences that know the operators by the names of their pods find the new one only after the DNS cache has expired (30 s).
+  minReadySeconds: 35
   strategy:
     rollingUpdate:
       maxSurge: 1

@@ -10,7 +10,9 @@ spec:
   # A member has one replica of the ledger. Whatever else an operator does, standby.yaml has a second one for it.
   replicas: 1
   # An upgrade also replaces a pod that is not ready: with the default it would wait for it for ever, and the upgrade may be the repair.
-  podManagementPolicy: Parallel
+  # The field is immutable, so an existing StatefulSet keeps its value.
+  {{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "hanse.fullname" .) }}
+  podManagementPolicy: {{ dig "spec" "podManagementPolicy" "Parallel" $existing }}
   serviceName: {{ include "hanse.fullname" . }}-headless
   selector:
     matchLabels:
