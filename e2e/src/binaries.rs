@@ -52,6 +52,34 @@ pub struct Binaries {
 impl Binaries {
     /// Builds what is not up to date.
     pub async fn ready() -> Result<Self, BinariesError> {
+        // Not by package: Cargo would choose other features for the dependencies shared with this program, and compile them again.
+        let profile = format!("--profile={}", workspace::profile());
+        let arguments = ["--bin=hanse-operator", "--bin=kubectl-hanse", &profile];
+        Self::build(&workspace::root(), &arguments).await
+    }
+
+    /// Builds the programs as they are shipped: optimised, and without the features that the simulator adds.
+    pub async fn shipped() -> Result<Self, BinariesError> {
+        let arguments = [
+            "--release",
+            "--locked",
+            "--package=hanse-operator",
+            "--package=kubectl-hanse",
+        ];
+        Self::build(&workspace::root(), &arguments).await
+    }
+
+    /// Programs that are built already.
+    #[must_use]
+    pub fn in_directory(directory: &Path) -> Self {
+        Self {
+            operator: directory.join("hanse-operator"),
+            cli: directory.join("kubectl-hanse"),
+        }
+    }
+
+    /// Runs `cargo build` in `sources`.
+    pub(crate) async fn build(sources: &Path, arguments: &[&str]) -> Result<Self, BinariesError> {
         let lock = workspace::target_dir().join("e2e").join("cargo.lock");
         let _lock = FileLock::acquire(&lock)
             .await
@@ -63,7 +91,7 @@ impl Binaries {
             counts: |line| line.trim_start().starts_with("Compiling "),
         };
         let cargo = PathBuf::from(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        let finished = run_visibly(steps, build_command(&cargo))
+        let finished = run_visibly(steps, build_command(&cargo, sources, arguments))
             .await
             .map_err(|source| BinariesError::CargoMissing { cargo, source })?;
         if !finished.status.success() {
@@ -90,13 +118,13 @@ impl Binaries {
     }
 }
 
-fn build_command(cargo: &Path) -> Command {
+fn build_command(cargo: &Path, sources: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(cargo);
     command
-        // Not by package: Cargo would choose other features for what they share with this program, and compile it again.
-        .args(["build", "--bin=hanse-operator", "--bin=kubectl-hanse"])
+        .arg("build")
+        .args(arguments)
         .arg("--message-format=json-render-diagnostics")
-        .current_dir(workspace::root());
+        .current_dir(sources);
     // Cargo sets these variables to describe this program's own package. They must not reach the build: build scripts
     // that read them (ring's does) would run again, and half of the dependencies would be compiled again, in this build
     // and in the next one that a developer starts.
@@ -107,9 +135,6 @@ fn build_command(cargo: &Path) -> Command {
         if about_us {
             command.env_remove(name);
         }
-    }
-    if workspace::is_release() {
-        command.arg("--release");
     }
     command
 }

@@ -18,16 +18,13 @@ use std::{
     collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
-    process::Stdio,
     time::Duration,
 };
 
-use anyhow::{Context, ensure};
 use kube::{
     Client, Config,
     config::{KubeConfigOptions, Kubeconfig, KubeconfigError},
 };
-use tokio::{io::AsyncWriteExt, time::timeout};
 
 pub use self::{components::Component, nodes::Nodes};
 use crate::{
@@ -36,14 +33,13 @@ use crate::{
     port::{PortError, free_ports},
     process::{Process, ProcessError},
     testbed::Testbed,
+    tool::output_of,
 };
 
 /// Ten times what an API server needs to start on two idle cores, because other tests may run meanwhile.
 const STARTS_WITHIN: Duration = Duration::from_secs(90);
 /// A component ends within a second or two after SIGTERM.
 const STOPS_WITHIN: Duration = Duration::from_secs(15);
-/// Longer than any wait of kubectl or helm that a test asks for.
-const TOOL_WITHIN: Duration = Duration::from_mins(3);
 
 /// A cluster could not be started or stopped, or a request to it failed.
 #[derive(Debug, thiserror::Error)]
@@ -138,7 +134,7 @@ impl Cluster {
         directory: &Path,
         nodes: Nodes,
     ) -> Result<Self, ClusterError> {
-        let pki = Pki::create(&directory.join("pki")).map_err(|source| ClusterError::Pki {
+        let pki = Pki::create(&directory.join("pki"), &[]).map_err(|source| ClusterError::Pki {
             cluster: name.to_owned(),
             source,
         })?;
@@ -183,13 +179,13 @@ impl Cluster {
         self.directory.join("admin.kubeconfig")
     }
 
-    /// A kubeconfig of a cluster administrator who reaches the API server through `port`.
+    /// A kubeconfig of the chart's `ServiceAccount`, which reaches the API server through `port`.
     pub fn kubeconfig_through(&self, port: u16) -> Result<PathBuf, ClusterError> {
         write_kubeconfig(
             &self.directory,
             &self.pki,
-            "admin",
-            &format!("admin-{port}"),
+            "operator",
+            &format!("operator-{port}"),
             port,
         )
     }
@@ -232,43 +228,18 @@ impl Cluster {
     }
 
     async fn run(&self, tool: &str, arguments: &[&str], input: &str) -> anyhow::Result<String> {
-        let mut child = self
-            .testbed
-            .command(tool)
+        let mut command = self.testbed.command(tool);
+        command
             .args(arguments)
             .env("KUBECONFIG", self.kubeconfig())
             // The home directory of the user who runs the tests is neither read nor written.
-            .env("HOME", &self.directory)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .with_context(|| format!("failed to start {tool}"))?;
-        let mut stdin = child
-            .stdin
-            .take()
-            .context("a piped standard input is there")?;
-        let running = async {
-            // Writing fails if the tool does not read its input. That is an error only if its exit code is one.
-            let _ = stdin.write_all(input.as_bytes()).await;
-            drop(stdin);
-            child.wait_with_output().await
-        };
-        let output = timeout(TOOL_WITHIN, running).await.with_context(|| {
-            format!(
-                "{tool} {arguments:?} in {} did not end within {TOOL_WITHIN:?}",
-                self.name
-            )
-        })??;
-        ensure!(
-            output.status.success(),
-            "{tool} {arguments:?} in {} ended with {}: {}",
-            self.name,
-            output.status,
-            String::from_utf8_lossy(&output.stderr).trim()
-        );
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+            .env("HOME", &self.directory);
+        output_of(
+            &format!("{tool} {arguments:?} in {}", self.name),
+            &mut command,
+            input,
+        )
+        .await
     }
 
     /// A component, to pause it or to kill it alone.
@@ -331,7 +302,7 @@ fn write_files(directory: &Path, pki: &Pki, ports: Ports) -> Result<(), ClusterE
     Ok(())
 }
 
-fn write_kubeconfig(
+pub(crate) fn write_kubeconfig(
     directory: &Path,
     pki: &Pki,
     user: &str,
@@ -373,6 +344,8 @@ async fn client(cluster: &str, path: &Path) -> Result<Client, ClusterError> {
         .map_err(at)?;
     // On the loopback, an API server that has not answered by then is dead or paused.
     config.connect_timeout = Some(Duration::from_secs(2));
+    // kube takes `HTTPS_PROXY` for the loopback too.
+    config.proxy_url = None;
     Client::try_from(config).map_err(|source| ClusterError::Client {
         cluster: cluster.to_owned(),
         source,

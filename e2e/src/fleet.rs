@@ -17,6 +17,7 @@
 //! A fleet that is dropped without [`end`](Fleet::end), which happens when a test fails, prints its state and leaves
 //! its logs in the build directory.
 
+mod chart;
 mod dump;
 mod federate;
 mod links;
@@ -40,12 +41,12 @@ pub use self::{
     workload::{Shares, Workload},
 };
 use crate::{
-    binaries::Binaries,
     cluster::Cluster,
     lock::FileLock,
     operator::Operator,
     port::free_ports,
     proxy::Proxy,
+    release::Release,
     testbed::Testbed,
     workspace::{self, WorkDir},
 };
@@ -72,7 +73,7 @@ pub struct Fleet {
     seats: Vec<Seat>,
     links: PeerLinks,
     testbed: Testbed,
-    binaries: Binaries,
+    release: Release,
     work: WorkDir,
     ended: bool,
     _turn: FileLock,
@@ -85,8 +86,11 @@ impl Fleet {
         plans: impl IntoIterator<Item = MemberPlan>,
         links: Links,
     ) -> Result<Self> {
-        let testbed = Testbed::ready().await?;
-        let binaries = Binaries::ready().await?;
+        // Both at once: each build has long stretches that use one core.
+        let (testbed, release) = tokio::try_join!(
+            async { anyhow::Ok(Testbed::ready().await?) },
+            Release::current(),
+        )?;
         let turn = turn()
             .await
             .context("failed to get a lock to start a fleet")?;
@@ -107,7 +111,7 @@ impl Fleet {
             seats,
             links,
             testbed,
-            binaries,
+            release,
             work,
             ended: false,
             _turn: turn,
@@ -351,14 +355,16 @@ async fn take_seat(
     })
 }
 
+/// The lock files of which each running fleet holds one.
+pub(crate) fn turn_files() -> Vec<PathBuf> {
+    let directory = workspace::target_dir().join("e2e");
+    (0..FLEETS_AT_ONCE)
+        .map(|turn| directory.join(format!("turn-{turn}.lock")))
+        .collect()
+}
+
 async fn turn() -> std::io::Result<FileLock> {
-    let turns: Vec<_> = (0..FLEETS_AT_ONCE)
-        .map(|turn| {
-            workspace::target_dir()
-                .join("e2e")
-                .join(format!("turn-{turn}.lock"))
-        })
-        .collect();
+    let turns = turn_files();
     let turns: Vec<_> = turns.iter().map(PathBuf::as_path).collect();
     FileLock::acquire_any(&turns).await
 }

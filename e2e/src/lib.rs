@@ -12,9 +12,12 @@
 //! | [`await_condition`] | the only way to wait |
 //! | [`Testbed`] | the binary with all programs of a control plane; built on first use |
 //! | [`Binaries`] | our own programs; built on first use |
+//! | [`Release`] | the programs and the chart of this checkout or of a released commit |
+//! | [`package`] | the image, the chart and the plugin as users get them |
+//! | [`real`] | clusters with real kubelets, which run those packages |
 //!
 //! Nothing here depends on the operator's code. The operator is started with its flags and observed through Kubernetes
-//! objects. The tests need Go and Rust; they need neither root nor containers.
+//! objects. The tests need Go and Rust; only [`real`] needs root and a container runtime.
 
 mod binaries;
 mod cluster;
@@ -22,12 +25,16 @@ mod condition;
 mod fleet;
 mod lock;
 mod operator;
+pub mod package;
 mod pki;
 mod port;
 mod process;
 mod progress;
 mod proxy;
+pub mod real;
+mod release;
 mod testbed;
+mod tool;
 mod view;
 pub mod workspace;
 pub mod yaml;
@@ -41,5 +48,6 @@ pub use pki::PkiError;
 pub use port::{PortError, free_ports};
 pub use process::{Process, ProcessError};
 pub use proxy::{Direction, Flow, Proxy};
+pub use release::Release;
 pub use testbed::{Testbed, TestbedError};
 pub use view::View;

@@ -169,6 +169,17 @@ impl Operator {
         self.restart()
     }
 
+    /// Runs this program from its next start on.
+    pub fn use_binary(&mut self, binary: &Path) {
+        binary.clone_into(&mut self.binary);
+    }
+
+    /// Its data directory.
+    #[must_use]
+    pub fn data_dir(&self) -> &Path {
+        &self.flags.data_dir
+    }
+
     /// Gives it the API server of this kubeconfig from its next start on.
     pub fn use_cluster(&mut self, kubeconfig: PathBuf) {
         self.flags.kubeconfig = kubeconfig;
@@ -200,7 +211,7 @@ impl Operator {
 
     /// An error unless its readiness probe succeeds.
     pub async fn ready(&self) -> anyhow::Result<()> {
-        let answer = reqwest::get(format!("http://{}/readyz", self.flags.admin_listen)).await?;
+        let answer = self.get("readyz").await?;
         let status = answer.status();
         ensure!(
             status.is_success(),
@@ -212,12 +223,19 @@ impl Operator {
 
     /// The text of its metrics endpoint.
     pub async fn metrics(&self) -> anyhow::Result<String> {
-        Ok(
-            reqwest::get(format!("http://{}/metrics", self.flags.admin_listen))
-                .await?
-                .text()
-                .await?,
-        )
+        Ok(self.get("metrics").await?.text().await?)
+    }
+
+    async fn get(&self, route: &str) -> reqwest::Result<reqwest::Response> {
+        // Plain HTTP: reading the machine's certificates for each request would take longer than the request.
+        let client = reqwest::Client::builder()
+            .no_proxy()
+            .tls_certs_only([])
+            .build()?;
+        client
+            .get(format!("http://{}/{route}", self.flags.admin_listen))
+            .send()
+            .await
     }
 
     /// Its log since its first start.
@@ -235,6 +253,11 @@ impl Operator {
     fn spawn(&mut self, entry: Option<&Entry>) -> Result<(), ProcessError> {
         let mut command = Command::new(&self.binary);
         command.args(self.flags.arguments(entry));
+        // As the chart does. No container runs on a fake node, so neither has to exist.
+        command.envs([
+            ("HANSE_FENCE_IMAGE", "hanse-operator:test"),
+            ("HANSE_FENCE_ASK", "hanse-fence:7444"),
+        ]);
         let name = format!("the operator of {}", self.flags.name);
         self.process = Some(Process::spawn(
             &name,

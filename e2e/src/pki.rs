@@ -45,8 +45,8 @@ pub(crate) struct CertifiedKeyFiles {
 }
 
 impl Pki {
-    /// Creates all keys and certificates in `directory`.
-    pub(crate) fn create(directory: &Path) -> Result<Self, PkiError> {
+    /// Creates all keys and certificates in `directory`. The API server's is for the loopback and for `addresses`.
+    pub(crate) fn create(directory: &Path, addresses: &[Ipv4Addr]) -> Result<Self, PkiError> {
         let pki = Self {
             directory: directory.to_owned(),
         };
@@ -56,9 +56,15 @@ impl Pki {
         })?;
         let authority = authority()?;
         pki.write("ca.crt", &authority.pem())?;
-        pki.issue(&authority, "server", &server_params()?)?;
+        pki.issue(&authority, "server", &server_params(addresses)?)?;
         for (file, user, group) in [
             ("admin", "admin", "system:masters"),
+            // RBAC and flow control know a ServiceAccount by this name, however it authenticates.
+            (
+                "operator",
+                "system:serviceaccount:hanse-system:hanse",
+                "system:serviceaccounts",
+            ),
             (
                 "controller-manager",
                 "system:kube-controller-manager",
@@ -83,7 +89,7 @@ impl Pki {
         self.directory.join("ca.crt")
     }
 
-    /// The certificate and key issued as `name`: `server`, `admin`, `controller-manager` or `scheduler`.
+    /// The certificate and key issued as `name`: `server`, `admin`, `operator`, `controller-manager` or `scheduler`.
     pub(crate) fn certified_key(&self, name: &str) -> CertifiedKeyFiles {
         CertifiedKeyFiles {
             certificate: self.directory.join(format!("{name}.crt")),
@@ -130,11 +136,13 @@ fn authority() -> Result<CertifiedIssuer<'static, KeyPair>, PkiError> {
     CertifiedIssuer::self_signed(params, key).map_err(making("the authority"))
 }
 
-fn server_params() -> Result<CertificateParams, PkiError> {
+fn server_params(addresses: &[Ipv4Addr]) -> Result<CertificateParams, PkiError> {
     let mut params = CertificateParams::new(["localhost".to_owned()]).map_err(making("server"))?;
-    params
-        .subject_alt_names
-        .push(SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST)));
+    for address in addresses.iter().chain([&Ipv4Addr::LOCALHOST]) {
+        params
+            .subject_alt_names
+            .push(SanType::IpAddress(IpAddr::V4(*address)));
+    }
     params
         .distinguished_name
         .push(DnType::CommonName, "kube-apiserver");

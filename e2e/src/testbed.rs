@@ -28,8 +28,27 @@ const GO: &str = "1.26";
 /// The name of the binary beside that of the control plane, which `go build` takes from its directory.
 const KUBECTL: &str = "kubectl";
 
-/// The sources of the binaries.
-const SOURCES: [&str; 4] = ["go.mod", "go.sum", "main.go", "kubectl/main.go"];
+/// Go programs that are built together.
+struct Programs {
+    title: &'static str,
+    /// Directories below `e2e/testbed`, each with one `main.go`.
+    packages: [&'static str; 2],
+}
+
+const CONTROL_PLANE: Programs = Programs {
+    title: "Building Kubernetes, etcd, kwok and Helm (only this once)",
+    packages: [".", "./kubectl"],
+};
+
+/// Needed for real pods only, so the demo does not wait for them.
+const NODE: Programs = Programs {
+    title: "Building kubelet, kube-proxy and CoreDNS (only this once)",
+    packages: ["./node", "./pod"],
+};
+
+/// No debug information, which the linker would drop. No inlining outside the standard library, where a control plane spends
+/// little of its time and the compiler most of its own.
+const COMPILER_FLAGS: [&str; 2] = ["-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false"];
 
 /// The same for every Go command, because a command with other flags would compile everything again.
 const ENVIRONMENT: [(&str, &str); 4] = [
@@ -95,7 +114,7 @@ impl Testbed {
     /// Builds the binary if it does not exist yet. The processes started from it are killed when this process ends, for
     /// whatever reason, unless they are left running on purpose.
     pub async fn ready() -> Result<Self, TestbedError> {
-        let binary = ensure_binary().await?;
+        let binary = ensure_built(&CONTROL_PLANE).await?.join("testbed");
         let reaper = Arc::new(Reaper::start(&binary)?);
         Ok(Self {
             binary: binary.into(),
@@ -107,6 +126,11 @@ impl Testbed {
     #[must_use]
     pub fn binary(&self) -> &Path {
         &self.binary
+    }
+
+    /// The directory with the programs `node` and `pod`; built on first use.
+    pub(crate) async fn node_programs() -> Result<PathBuf, TestbedError> {
+        ensure_built(&NODE).await
     }
 
     pub(crate) fn reaper(&self) -> &Arc<Reaper> {
@@ -137,14 +161,14 @@ impl Testbed {
     }
 }
 
-async fn ensure_binary() -> Result<PathBuf, TestbedError> {
+/// Returns the directory of the binaries.
+async fn ensure_built(programs: &Programs) -> Result<PathBuf, TestbedError> {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("testbed");
     let go = go_version(&sources).await?;
     let cache = workspace::target_dir().join("testbed");
-    let directory = cache.join(fingerprint(&sources, &go)?);
-    let binary = directory.join("testbed");
-    if binary.is_file() {
-        return Ok(binary);
+    let directory = cache.join(fingerprint(programs, &sources, &go)?);
+    if directory.is_dir() {
+        return Ok(directory);
     }
 
     let at = |path: &Path| {
@@ -153,15 +177,15 @@ async fn ensure_binary() -> Result<PathBuf, TestbedError> {
     };
     let lock = cache.join("build.lock");
     let _lock = FileLock::acquire(&lock).await.map_err(at(&lock))?;
-    if binary.is_file() {
-        return Ok(binary);
+    if directory.is_dir() {
+        return Ok(directory);
     }
     let partial = cache.join("partial");
     fs::create_dir_all(&partial).map_err(at(&partial))?;
-    build(&sources, &go, &partial).await?;
+    build(programs, &sources, &go, &partial).await?;
     // Renamed only when complete, so that the files of an interrupted build are never used.
     fs::rename(&partial, &directory).map_err(at(&directory))?;
-    Ok(binary)
+    Ok(directory)
 }
 
 async fn go_version(sources: &Path) -> Result<String, TestbedError> {
@@ -172,15 +196,18 @@ async fn go_version(sources: &Path) -> Result<String, TestbedError> {
     Ok(text(&output.stdout))
 }
 
-fn fingerprint(sources: &Path, go: &str) -> Result<String, TestbedError> {
+fn fingerprint(programs: &Programs, sources: &Path, go: &str) -> Result<String, TestbedError> {
     let mut hash = Sha256::new();
-    for name in SOURCES {
+    let mains = programs
+        .packages
+        .map(|package| format!("{package}/main.go"));
+    for name in mains.iter().map(String::as_str).chain(["go.mod", "go.sum"]) {
         let path = sources.join(name);
         let content = fs::read(&path).map_err(|source| TestbedError::Cache { path, source })?;
         hash.update(content.len().to_le_bytes());
         hash.update(content);
     }
-    for setting in [go, &linker_flags()] {
+    for setting in [go, &linker_flags(), &COMPILER_FLAGS.concat()] {
         hash.update(setting.len().to_le_bytes());
         hash.update(setting);
     }
@@ -193,32 +220,33 @@ fn fingerprint(sources: &Path, go: &str) -> Result<String, TestbedError> {
     Ok(digest[..16].to_owned())
 }
 
-async fn build(sources: &Path, go_version: &str, directory: &Path) -> Result<(), TestbedError> {
+async fn build(
+    programs: &Programs,
+    sources: &Path,
+    go_version: &str,
+    directory: &Path,
+) -> Result<(), TestbedError> {
     download(sources).await?;
-    let packages = go(sources, &["list", "-deps", "./..."])
+    let packages = go(sources, &["list", "-deps"])
+        .args(programs.packages)
         .output()
         .await
         .map_err(TestbedError::GoMissing)?;
     let steps = Steps {
-        title: "Building Kubernetes, etcd, kwok and Helm (only this once)",
+        title: programs.title,
         unit: "packages compiled",
         total: Some(text(&packages.stdout).lines().count()),
         // `go build -v` prints the name of each package that it compiles, and nothing else unless there is an error.
         counts: |line| !line.starts_with('#') && !line.contains(' '),
     };
-    let directory = directory.to_string_lossy();
-    let command = go(
-        sources,
-        &[
-            "build",
-            "-v",
-            "-ldflags",
-            &linker_flags(),
-            "-o",
-            &directory,
-            "./...",
-        ],
-    );
+    let mut command = go(sources, &["build", "-v", "-ldflags", &linker_flags()]);
+    command
+        .args(COMPILER_FLAGS)
+        .arg("-o")
+        .arg(directory)
+        .args(programs.packages)
+        // The compiler and the linker are Go programs too. The limit holds for each of their processes.
+        .envs([("GOGC", "800"), ("GOMEMLIMIT", "2560MiB")]);
     let finished = run_visibly(steps, command)
         .await
         .map_err(TestbedError::GoMissing)?;

@@ -26,9 +26,29 @@ pub(crate) fn target_dir() -> PathBuf {
     from_program.unwrap_or_else(|| root().join("target"))
 }
 
-/// Whether the running program was built with optimisation. The programs that it starts are built the same way.
-pub(crate) fn is_release() -> bool {
-    !cfg!(debug_assertions)
+/// The Cargo profile of the running program, by its directory. The programs that it starts are built with the same.
+pub(crate) fn profile() -> String {
+    let program = std::env::current_exe().unwrap_or_default();
+    let built = program.strip_prefix(target_dir()).ok();
+    match built.and_then(|path| path.iter().next()?.to_str()) {
+        None | Some("debug") => "dev".to_owned(),
+        Some(name) => name.to_owned(),
+    }
+}
+
+/// All files at any depth, sorted.
+pub fn files_below(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            files.extend(files_below(&path)?);
+        } else {
+            files.push(path);
+        }
+    }
+    files.sort();
+    Ok(files)
 }
 
 /// A directory for one run: data, keys and logs. Deleted at the end of the run unless it is kept.

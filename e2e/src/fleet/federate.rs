@@ -94,7 +94,7 @@ impl Fleet {
 
     /// A command that runs the kubectl plugin in a member.
     pub fn cli(&self, member: &str, arguments: &[&str]) -> Result<Command> {
-        let mut command = Command::new(self.binaries.cli());
+        let mut command = Command::new(self.release.binaries.cli());
         command
             .args(arguments)
             .env("KUBECONFIG", self.kubeconfig(member)?)
@@ -102,11 +102,14 @@ impl Fleet {
         Ok(command)
     }
 
-    /// Starts the operator of a member. Before that, installs the definitions and the namespace, as the chart would.
+    /// Starts the operator of a member. Before that, installs the chart's CRDs and RBAC.
     pub async fn start_operator(&mut self, member: &str, entry: &Entry) -> Result<()> {
-        self.install_definitions(member).await?;
+        self.install_chart(self.plan(member)?).await?;
         let flags = self.operator_flags(member)?;
-        let (binary, testbed) = (self.binaries.operator().to_owned(), self.testbed.clone());
+        let (binary, testbed) = (
+            self.release.binaries.operator().to_owned(),
+            self.testbed.clone(),
+        );
         let seat = self.seat_mut(member)?;
         let log = seat.cluster.logs().join("hanse-operator.log");
         seat.operator = Some(Operator::start(&binary, &testbed, flags, Some(entry), log)?);
@@ -129,14 +132,14 @@ impl Fleet {
             ..flags
         };
         let log = seat.cluster.logs().join("hanse-operator-standby.log");
-        let binary = self.binaries.operator();
+        let binary = self.release.binaries.operator();
         let standby = Operator::start(binary, &self.testbed, flags, None, log)?;
         Ok(standby)
     }
 
     /// Gives the operator of a member the pod that the chart would: `kubectl exec` in it runs the operator's program with its volume.
     pub async fn create_pod(&mut self, member: &str) -> Result<()> {
-        let programs = self.binaries.operator().parent();
+        let programs = self.release.binaries.operator().parent();
         let programs = programs.context("a program is in a folder")?.to_owned();
         let volume = self.operator_flags(member)?.data_dir;
         let cluster = &mut self.seat_mut(member)?.cluster;
@@ -171,9 +174,10 @@ impl Fleet {
 
     /// Starts the operator of a killed member in another cluster, with nothing of the first one but this [`identity`](Self::identity).
     pub async fn move_operator(&mut self, member: &str, to: &str, identity: &str) -> Result<()> {
-        self.install_definitions(to).await?;
+        self.install_chart(self.plan(to)?).await?;
         self.apply_yaml(to, identity).await?;
-        let kubeconfig = self.kubeconfig(to)?;
+        let cluster = &self.seat(to)?.cluster;
+        let kubeconfig = cluster.kubeconfig_through(cluster.api_port())?;
         let operator = self.operator(member)?;
         operator.lose_volume()?;
         operator.use_cluster(kubeconfig);
@@ -181,41 +185,11 @@ impl Fleet {
         Ok(())
     }
 
-    async fn install_definitions(&self, member: &str) -> Result<()> {
-        let output = Command::new(self.binaries.operator())
-            .arg("crds")
-            .output()
-            .await?;
-        ensure!(
-            output.status.success(),
-            "hanse-operator crds ended with {}",
-            output.status
-        );
-        let definitions = String::from_utf8(output.stdout).context("definitions are text")?;
-        self.apply_yaml(member, &definitions).await?;
-        self.kubectl(
-            member,
-            &[
-                "wait",
-                "--for=condition=Established",
-                "crd",
-                "--all",
-                "--timeout=30s",
-            ],
-        )
-        .await?;
-        let namespace = format!(
-            "{{apiVersion: v1, kind: Namespace, metadata: {{name: {}}}}}",
-            names::DEFAULT_NAMESPACE
-        );
-        self.apply_yaml(member, &namespace).await.map(drop)
-    }
-
     fn operator_flags(&self, member: &str) -> Result<OperatorFlags> {
         let seat = self.seat(member)?;
         let kubeconfig = match &seat.api_link {
             Some(link) => seat.cluster.kubeconfig_through(link.address().port())?,
-            None => seat.cluster.kubeconfig(),
+            None => seat.cluster.kubeconfig_through(seat.cluster.api_port())?,
         };
         let peer_via = self
             .links

@@ -34,6 +34,8 @@ pub struct MemberPlan {
     pub nodes: u32,
     /// Further flags of its operator.
     pub operator_flags: Vec<String>,
+    /// Chart values that change its operator's rights, each as for `helm --set-json`.
+    pub chart_values: Vec<String>,
 }
 
 impl MemberPlan {
@@ -50,6 +52,7 @@ impl MemberPlan {
             dials_out_only: false,
             nodes: 3,
             operator_flags: Vec::new(),
+            chart_values: Vec::new(),
         }
     }
 
@@ -85,6 +88,25 @@ impl MemberPlan {
     #[must_use]
     pub fn label(mut self, key: &str, value: &str) -> Self {
         self.labels.insert(key.to_owned(), value.to_owned());
+        self
+    }
+
+    /// With the chart value `rbac.operators`.
+    #[must_use]
+    pub fn hosts_operators(mut self) -> Self {
+        self.chart_values.push("rbac.operators=true".to_owned());
+        self
+    }
+
+    /// With these in the chart value `rbac.extraKinds`, each as `RESOURCE` or `RESOURCE.GROUP`.
+    #[must_use]
+    pub fn extra_kinds(mut self, kinds: &[&str]) -> Self {
+        let rules: serde_json::Value = kinds
+            .iter()
+            .map(|kind| kind.split_once('.').unwrap_or((kind, "")))
+            .map(|(resource, group)| serde_json::json!({"apiGroups": [group], "resources": [resource]}))
+            .collect();
+        self.chart_values.push(format!("rbac.extraKinds={rules}"));
         self
     }
 

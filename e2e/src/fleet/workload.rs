@@ -22,7 +22,7 @@ use super::{
     Fleet,
     federate::{SETTLES_WITHIN, answer_of},
 };
-use crate::{condition::await_condition, workspace};
+use crate::condition::await_condition;
 
 /// Replicas by member. A member without a Deployment of the workload has no entry.
 pub type Shares = BTreeMap<String, i32>;
@@ -58,7 +58,7 @@ spec:
 impl Fleet {
     /// Applies a file of the folder `examples` in a member, as a user would.
     pub async fn apply_example(&self, member: &str, file: &str) -> Result<()> {
-        let path = workspace::root().join("examples").join(file);
+        let path = self.release.sources.join("examples").join(file);
         let text = fs::read_to_string(&path)
             .with_context(|| format!("failed to read {}", path.display()))?;
         self.apply_yaml(member, &text).await.map(drop)

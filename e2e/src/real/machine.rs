@@ -1,0 +1,261 @@
+//! One machine with a cluster of one real node. `e2e/testbed/node/boot.sh` is its PID 1.
+
+use std::{
+    env, fs, io,
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, Result};
+use serde_json::json;
+use tokio::process::Command;
+
+use super::{
+    POD_IMAGE,
+    namespace::NetworkNamespace,
+    switch::{self, Switch},
+};
+use crate::{
+    cluster::write_kubeconfig,
+    condition::{SOON, await_condition},
+    pki::Pki,
+    testbed::{FEWER_COLLECTIONS, Testbed},
+    tool::output_of,
+    workspace,
+};
+
+/// The address of the Service `kubernetes`.
+const API_SERVICE: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 1);
+const API_PORT: u16 = 6443;
+
+/// The programs and images that all machines share.
+#[derive(Clone)]
+pub(super) struct Software {
+    pub(super) testbed: Testbed,
+    pub(super) node_programs: PathBuf,
+    /// A directory with kubectl and the plugin.
+    pub(super) tools: PathBuf,
+    /// A directory of OCI archives.
+    pub(super) images: PathBuf,
+}
+
+/// A machine. It loses power when this is dropped.
+pub struct Machine {
+    name: String,
+    port: u8,
+    directory: PathBuf,
+    software: Software,
+    running: Option<NetworkNamespace>,
+}
+
+impl Machine {
+    pub(super) fn create(name: &str, port: u8, parent: &Path, software: Software) -> Result<Self> {
+        let directory = parent.join(name);
+        let pki = Pki::create(
+            &directory.join("pki"),
+            &[switch::address(port), API_SERVICE],
+        )?;
+        for user in ["admin", "controller-manager", "scheduler"] {
+            write_kubeconfig(&directory, &pki, user, user, API_PORT)?;
+        }
+        fs::create_dir_all(directory.join("logs"))?;
+        Ok(Self {
+            name: name.to_owned(),
+            port,
+            directory,
+            software,
+            running: None,
+        })
+    }
+
+    /// Its name, which is also that of its node.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Its address on the switch.
+    #[must_use]
+    pub fn address(&self) -> Ipv4Addr {
+        switch::address(self.port)
+    }
+
+    /// The kubelet's directory of logs: `NAMESPACE_POD_UID/CONTAINER/RESTARTS.log`.
+    #[must_use]
+    pub fn pod_logs(&self) -> PathBuf {
+        self.directory.join("pod-logs")
+    }
+
+    /// Runs shell commands as the cluster's administrator, with kubectl, helm and the packaged plugin, and returns their output. All
+    /// machines share the working directory. It works while the machine is cut off.
+    pub async fn shell(&self, script: &str) -> Result<String> {
+        self.shell_with_input(script, "").await
+    }
+
+    /// Applies manifests with `kubectl apply -f -`.
+    pub async fn apply(&self, yaml: &str) -> Result<()> {
+        self.shell_with_input("kubectl apply -f -", yaml)
+            .await
+            .map(drop)
+    }
+
+    /// Runs a program as root on the node, where it sees this machine's processes and containerd only.
+    pub async fn on_node(&self, arguments: &[&str]) -> Result<String> {
+        let namespaces = format!("/proc/{}/ns", self.namespace()?.process.id());
+        let mut command = Command::new("nsenter");
+        command
+            .arg(format!("--net={namespaces}/net"))
+            .arg(format!("--mount={namespaces}/mnt"))
+            .arg(format!("--pid={namespaces}/pid_for_children"))
+            .args(arguments);
+        output_of(&format!("{arguments:?} on {}", self.name), &mut command, "").await
+    }
+
+    /// Does the job of a cloud's controller: gives a Service of type `LoadBalancer` this machine's address.
+    pub async fn assign_load_balancer(&self, namespace: &str, service: &str) -> Result<()> {
+        let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": self.address()}]}}});
+        self.shell(&format!("kubectl -n {namespace} patch service {service} --subresource=status --type=merge -p '{status}'")).await.map(drop)
+    }
+
+    /// Takes its cable out of the switch, or puts it back.
+    pub async fn set_connected(&self, switch: &Switch, is_connected: bool) -> Result<()> {
+        switch.set_connected(self.port, is_connected).await
+    }
+
+    /// Boots it, and waits until its API server is ready.
+    pub(super) async fn power_on(&mut self, switch: &Switch) -> Result<()> {
+        self.remove_cgroups().await?;
+        let mut command = Command::new("unshare");
+        command
+            .args([
+                "--net",
+                "--pid",
+                "--mount",
+                "--uts",
+                "--ipc",
+                "--kill-child",
+                "--mount-proc",
+                "bash",
+            ])
+            .arg(workspace::root().join("e2e/testbed/node/boot.sh"))
+            .current_dir(&self.directory)
+            .env_clear()
+            .envs([
+                FEWER_COLLECTIONS,
+                ("NAME", &self.name),
+                ("POD_IMAGE", POD_IMAGE),
+            ])
+            .env("PATH", env::var("PATH")?)
+            .env("HOME", &self.directory)
+            .env("ADDRESS", self.address().to_string())
+            .env("GATEWAY", switch::address(1).to_string())
+            .env("CGROUP", self.cgroup())
+            .env("TESTBED", self.software.testbed.binary())
+            .env("NODE", self.software.node_programs.join("node"))
+            .env("IMAGES", &self.software.images);
+        let log = self.directory.join("logs/boot.log");
+        let namespace =
+            NetworkNamespace::start(&self.name, command, &log, &self.software.testbed).await?;
+        switch.plug(self.port, &namespace).await?;
+        self.running = Some(namespace);
+        self.await_success("kubectl get --raw=/readyz").await
+    }
+
+    /// After the first boot: waits for the node, and makes a default storage class with one volume.
+    pub(super) async fn prepare(&mut self) -> Result<()> {
+        self.await_success(&format!(
+            "kubectl get serviceaccount default && kubectl wait --for=condition=Ready node/{}",
+            self.name
+        ))
+        .await?;
+        let class = json!({
+            "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "kubernetes.io/no-provisioner",
+            "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+        });
+        let volume = json!({
+            "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "local"},
+            "spec": {
+                "storageClassName": "local", "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"],
+                "hostPath": {"path": self.directory.join("volume")},
+            },
+        });
+        self.apply(&format!("{class}\n{volume}")).await
+    }
+
+    pub(super) async fn power_off(&mut self, switch: &Switch) -> Result<()> {
+        if let Some(mut namespace) = self.running.take() {
+            // The cable first, or the kernel would close the connections and so tell the peers.
+            switch.unplug(self.port).await?;
+            namespace.process.kill().await?;
+        }
+        self.remove_cgroups().await
+    }
+
+    /// Repeats a script until it succeeds. Fails at once if the boot script has ended.
+    async fn await_success(&mut self, script: &str) -> Result<()> {
+        await_condition(format!("{} has booted", self.name), SOON, async || {
+            if let Some(Err(ended)) = self.running.as_mut().map(|it| it.process.ensure_running()) {
+                return Ok(Err(ended));
+            }
+            self.shell(script).await.map(Ok)
+        })
+        .await??;
+        Ok(())
+    }
+
+    async fn shell_with_input(&self, script: &str, input: &str) -> Result<String> {
+        let mut command = self.namespace()?.command("bash");
+        command
+            .args(["-euo", "pipefail", "-c"])
+            .arg(format!("helm() {{ \"$TESTBED\" helm \"$@\"; }}\n{script}"))
+            .current_dir(self.directory.join(".."))
+            .env("TESTBED", self.software.testbed.binary())
+            .env(
+                "PATH",
+                format!("{}:{}", self.software.tools.display(), env::var("PATH")?),
+            )
+            .env("KUBECONFIG", self.directory.join("admin.kubeconfig"))
+            .env("HOME", &self.directory);
+        output_of(&format!("`{script}` in {}", self.name), &mut command, input).await
+    }
+
+    fn namespace(&self) -> Result<&NetworkNamespace> {
+        self.running
+            .as_ref()
+            .with_context(|| format!("{} has no power", self.name))
+    }
+
+    /// The same in every run, so that a run removes the cgroups that a killed run has left.
+    fn cgroup(&self) -> String {
+        format!("hanse-e2e-{}", self.port)
+    }
+
+    /// Succeeds once the last process of the machine's pods has ended. A stale cgroup delays the next kubelet by seconds.
+    async fn remove_cgroups(&self) -> Result<()> {
+        let root = Path::new("/sys/fs/cgroup");
+        await_condition(
+            format!("the pods of {} have ended", self.name),
+            SOON,
+            async || {
+                remove_cgroup(&root.join(self.cgroup()))?;
+                for controller in fs::read_dir(root)? {
+                    remove_cgroup(&controller?.path().join(self.cgroup()))?;
+                }
+                Ok(())
+            },
+        )
+        .await?;
+        Ok(())
+    }
+}
+
+/// Leaves first. The files of a cgroup go with it.
+fn remove_cgroup(path: &Path) -> io::Result<()> {
+    if !path.is_dir() {
+        return Ok(());
+    }
+    for child in fs::read_dir(path)? {
+        remove_cgroup(&child?.path())?;
+    }
+    fs::remove_dir(path)
+}
