@@ -1,9 +1,11 @@
-# Runs .ci/run, which is everything that must hold before a change is merged. Nothing is checked here that it does not check.
+# Runs .ci/run, which is everything that must hold before a change is merged, and `.ci/run nightly` once a day.
 name: ci
 
 on:
   push:
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
 
 permissions:
   contents: read
@@ -16,7 +18,7 @@ concurrency:
 jobs:
   verify:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: ${{ github.event_name == 'schedule' && 180 || 60 }}
     env:
       # What is compiled incrementally is not worth its place in the cache.
       CARGO_INCREMENTAL: "0"
@@ -24,6 +26,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          # The upgrade stories build the released commits.
+          fetch-depth: 0
 
       # The version and the components are those of rust-toolchain.toml.
       - name: Install Rust
@@ -46,10 +50,15 @@ jobs:
             target/debug
             target/testbed
             target/tools
-          key: ${{ runner.os }}-${{ hashFiles('rust-toolchain.toml') }}-${{ hashFiles('Cargo.lock', 'e2e/testbed/*') }}
+          key: ${{ runner.os }}-${{ hashFiles('rust-toolchain.toml') }}-${{ hashFiles('Cargo.lock', 'e2e/testbed/**') }}
           restore-keys: ${{ runner.os }}-${{ hashFiles('rust-toolchain.toml') }}-
 
-      - run: .ci/run
+      # As root, for the real kubelets.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${{ github.event_name == 'schedule' && 'nightly' || '' }}
+
+      - name: Make the cache and the logs readable
+        if: always()
+        run: sudo chown -R "$USER" target ~/.cargo
 
       # A fleet whose test failed leaves its logs there.
       - uses: actions/upload-artifact@v6

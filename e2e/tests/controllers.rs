@@ -15,9 +15,14 @@ use crate::parts;
 const HOME: &str = "lubeck";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run stories` runs it"]
 async fn what_other_controllers_decide_is_left_to_them() -> Result<()> {
-    let plans = ["lubeck", "bergen", "riga"]
-        .map(|name| MemberPlan::new(name).owner("amber").label("site", name));
+    let plans = ["lubeck", "bergen", "riga"].map(|name| {
+        MemberPlan::new(name)
+            .owner("amber")
+            .label("site", name)
+            .hosts_operators()
+    });
     let mut fleet = Fleet::federated("controllers", plans).await?;
     let namespaces = [
         "autoscaled",

@@ -5,7 +5,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use hanse_e2e::{
-    Fleet, SOON, await_condition,
+    Fleet, MemberPlan, SOON, await_condition,
     yaml::{definition, workload},
 };
 
@@ -32,11 +32,18 @@ fn database(instances: u32) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run stories` runs it"]
 async fn a_custom_kind_is_divided_judged_and_stopped_as_its_definition_and_its_author_say()
 -> Result<()> {
-    let mut fleet = Fleet::of_one_owner("custom", "amber", MEMBERS, "data").await?;
+    let plans = MEMBERS.map(|name| {
+        MemberPlan::new(name)
+            .owner("amber")
+            .extra_kinds(&["databases.hanse.example"])
+    });
+    let mut fleet = Fleet::federated("custom", plans).await?;
     let databases = definition("Database", "databases", &[VERSION]);
     for member in MEMBERS {
+        fleet.create_namespaces(member, &["data"]).await?;
         fleet.apply_yaml(member, &databases).await?;
     }
     a_null_is_applied_as_it_is(&fleet).await?;

@@ -27,12 +27,9 @@ const POD: &str = "\"$OPERATOR\" fence & while true; do echo >> \"$STARTS\"; sle
 type Settings = BTreeMap<String, String>;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run stories` runs it"]
 async fn a_copy_without_an_operator_ends_before_another_one_starts() -> Result<()> {
-    let mut plans = MEMBERS.map(|name| MemberPlan::new(name).owner("amber"));
-    for plan in &mut plans {
-        let flags = ["--fence-image=hanse-operator:1", "--fence-ask=hanse:7444"];
-        plan.operator_flags = flags.map(Into::into).into();
-    }
+    let plans = MEMBERS.map(|name| MemberPlan::new(name).owner("amber"));
     let mut fleet = Fleet::federated("fence", plans).await?;
     let home = fleet.leader().await?;
     fleet.create_namespaces(&home, &["shop"]).await?;

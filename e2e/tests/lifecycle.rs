@@ -1,35 +1,30 @@
-//! What becomes of a workload's objects when it moves, is stopped, is written in another version, or is deleted. One fleet of three
-//! members of one owner; each story has a namespace of its own.
+//! What becomes of a workload's objects when it moves, is stopped, is written in another version, or is deleted.
+//! Runs in the fleet of `quiet.rs`.
 
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use hanse_e2e::{
-    Fleet, MemberPlan, SOON, await_condition, hold_condition,
+    Fleet, SOON, await_condition, hold_condition,
     yaml::{definition, deployment, workload},
 };
+
+use crate::quiet::{HOME, MEMBERS};
 
 /// How long something must stay as it is.
 const STAYS: Duration = Duration::from_secs(5);
 
-/// The home of every workload here.
-const HOME: &str = "lubeck";
-const MEMBERS: [&str; 3] = ["lubeck", "bergen", "riga"];
-
-#[tokio::test(flavor = "multi_thread")]
-async fn objects_go_stay_and_change_with_their_workload() -> Result<()> {
-    let plans = MEMBERS.map(|name| MemberPlan::new(name).owner("amber").label("site", name));
-    let fleet = Fleet::federated("lifecycle", plans).await?;
+pub(crate) async fn objects_go_stay_and_change_with_their_workload(fleet: &Fleet) -> Result<()> {
     let namespaces = ["claims", "stopped", "versions", "orphans", "pods", "stuck"];
     fleet.create_namespaces(HOME, &namespaces).await?;
-    a_claim_stays_when_its_workload_moves_and_goes_with_it(&fleet).await?;
-    a_suspended_workload_keeps_its_objects_and_runs_nothing(&fleet).await?;
-    another_version_of_an_object_is_the_same_object(&fleet).await?;
-    orphaned_objects_stay_without_marks(&fleet).await?;
-    what_was_taken_over_runs_nothing_once_its_workload_has_moved(&fleet).await?;
-    a_single_pod_ends_before_it_starts_elsewhere(&fleet).await?;
-    what_its_pods_say_is_shown(&fleet).await?;
-    fleet.end().await
+    a_claim_stays_when_its_workload_moves_and_goes_with_it(fleet).await?;
+    a_suspended_workload_keeps_its_objects_and_runs_nothing(fleet).await?;
+    another_version_of_an_object_is_the_same_object(fleet).await?;
+    orphaned_objects_stay_without_marks(fleet).await?;
+    what_was_taken_over_runs_nothing_once_its_workload_has_moved(fleet).await?;
+    a_single_pod_ends_before_it_starts_elsewhere(fleet).await?;
+    what_its_pods_say_is_shown(fleet).await?;
+    Ok(())
 }
 
 fn at(site: &str) -> String {

@@ -1,22 +1,17 @@
-//! What users really put into a workload: the federation does with it what one cluster would do. One fleet of three
-//! members of one owner; each story has a namespace of its own.
+//! What users really put into a workload: the federation does with it what one cluster would do.
+//! Runs in the fleet of `quiet.rs`.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use hanse_e2e::{
-    Fleet, MemberPlan, SOON, await_condition, hold_condition,
+    Fleet, SOON, await_condition, hold_condition,
     yaml::{definition, deployment, workload},
 };
 
-/// The home of every workload here.
-const HOME: &str = "lubeck";
-const MEMBERS: [&str; 3] = ["lubeck", "bergen", "riga"];
+use crate::quiet::HOME;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn real_manifests_are_realized_as_kubectl_would() -> Result<()> {
-    let plans = MEMBERS.map(|name| MemberPlan::new(name).owner("amber").label("site", name));
-    let fleet = Fleet::federated("manifests", plans).await?;
+pub(crate) async fn real_manifests_are_realized_as_kubectl_would(fleet: &Fleet) -> Result<()> {
     let namespaces = [
         "counts",
         "zero",
@@ -32,20 +27,20 @@ async fn real_manifests_are_realized_as_kubectl_would() -> Result<()> {
         "tried",
     ];
     fleet.create_namespaces(HOME, &namespaces).await?;
-    each_deployment_keeps_its_own_count(&fleet).await?;
-    zero_replicas_keep_every_object(&fleet).await?;
-    a_definition_and_its_instance_come_in_one_workload(&fleet).await?;
-    a_key_taken_out_of_string_data_goes(&fleet).await?;
-    unusable_input_is_named_and_heals_by_an_edit(&fleet).await?;
-    an_immutable_field_does_not_hold_up_the_rest(&fleet).await?;
-    what_holds_up_a_deletion_is_named(&fleet).await?;
-    later_waves_wait_for_an_object_with_a_wave_of_its_own(&fleet).await?;
-    an_object_moves_between_workloads_without_a_gap(&fleet).await?;
-    a_refused_deployment_leaves_that_of_another_workload_alone(&fleet).await?;
-    an_existing_object_is_taken_over_only_if_told(&fleet).await?;
-    a_namespace_with_other_things_in_it_outlives_its_workload(&fleet).await?;
-    a_difference_is_what_each_cluster_would_make_of_an_edit(&fleet).await?;
-    fleet.end().await
+    each_deployment_keeps_its_own_count(fleet).await?;
+    zero_replicas_keep_every_object(fleet).await?;
+    a_definition_and_its_instance_come_in_one_workload(fleet).await?;
+    a_key_taken_out_of_string_data_goes(fleet).await?;
+    unusable_input_is_named_and_heals_by_an_edit(fleet).await?;
+    an_immutable_field_does_not_hold_up_the_rest(fleet).await?;
+    what_holds_up_a_deletion_is_named(fleet).await?;
+    later_waves_wait_for_an_object_with_a_wave_of_its_own(fleet).await?;
+    an_object_moves_between_workloads_without_a_gap(fleet).await?;
+    a_refused_deployment_leaves_that_of_another_workload_alone(fleet).await?;
+    an_existing_object_is_taken_over_only_if_told(fleet).await?;
+    a_namespace_with_other_things_in_it_outlives_its_workload(fleet).await?;
+    a_difference_is_what_each_cluster_would_make_of_an_edit(fleet).await?;
+    Ok(())
 }
 
 async fn each_deployment_keeps_its_own_count(fleet: &Fleet) -> Result<()> {

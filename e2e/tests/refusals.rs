@@ -1,30 +1,27 @@
-//! What one member cannot take goes to those that can. One fleet of three members of one owner; each story has a namespace
-//! of its own.
+//! What one member cannot take goes to those that can.
+//! Runs in the fleet of `quiet.rs`.
 
 use anyhow::{Result, ensure};
 use hanse_e2e::{
-    Fleet, MemberPlan, SOON, Workload, await_condition,
+    Fleet, SOON, Workload, await_condition,
     yaml::{deployment, workload},
 };
+
+use crate::quiet::HOME;
 
 /// The field manager of a person.
 const BY_HAND: &str = "kubectl-edit";
 
-/// The home of every workload here.
-const HOME: &str = "lubeck";
-const MEMBERS: [&str; 3] = ["lubeck", "bergen", "riga"];
-
-#[tokio::test(flavor = "multi_thread")]
-async fn what_one_member_cannot_take_goes_to_those_that_can() -> Result<()> {
-    let plans = MEMBERS.map(|name| MemberPlan::new(name).owner("amber").label("site", name));
-    let fleet = Fleet::federated("refusals", plans).await?;
+pub(crate) async fn what_one_member_cannot_take_goes_to_those_that_can(
+    fleet: &Fleet,
+) -> Result<()> {
     let namespaces = ["ports", "quotas", "kinds", "fields"];
     fleet.create_namespaces(HOME, &namespaces).await?;
-    a_share_leaves_a_member_whose_port_is_taken(&fleet).await?;
-    a_share_leaves_a_member_whose_quota_is_used_up(&fleet).await?;
-    a_member_without_the_kind_gets_no_part_until_it_has_it(&fleet).await?;
-    a_field_of_another_manager_is_left_alone_unless_forced(&fleet).await?;
-    fleet.end().await
+    a_share_leaves_a_member_whose_port_is_taken(fleet).await?;
+    a_share_leaves_a_member_whose_quota_is_used_up(fleet).await?;
+    a_member_without_the_kind_gets_no_part_until_it_has_it(fleet).await?;
+    a_field_of_another_manager_is_left_alone_unless_forced(fleet).await?;
+    Ok(())
 }
 
 async fn a_share_leaves_a_member_whose_port_is_taken(fleet: &Fleet) -> Result<()> {

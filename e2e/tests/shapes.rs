@@ -92,8 +92,14 @@ spec:
 ";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run stories` runs it"]
 async fn usual_charts_live_and_move_as_in_one_cluster() -> Result<()> {
-    let plans = MEMBERS.map(|name| MemberPlan::new(name).owner("amber"));
+    let plans = MEMBERS.map(|name| {
+        MemberPlan::new(name)
+            .owner("amber")
+            .hosts_operators()
+            .extra_kinds(&["caches.data.example"])
+    });
     let mut fleet = Fleet::federated("shapes", plans).await?;
     for member in MEMBERS {
         fleet.apply_yaml(member, VOLUMES).await?;

@@ -64,6 +64,7 @@ fn manifests() -> [String; 4] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run stories` runs it"]
 async fn a_single_stops_in_a_host_that_is_cut_off_before_it_starts_elsewhere() -> Result<()> {
     let plans = [
         MemberPlan::new("lubeck").owner("amber"),

@@ -16,6 +16,7 @@ const LEDGER: Workload = Workload {
 const HOST: &str = "riga";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run stories` runs it"]
 async fn a_member_that_has_the_objects_ready_takes_over_with_them() -> Result<()> {
     let mut fleet = Fleet::of_one_owner("standby", LEDGER.owner, MEMBERS, "billing").await?;
     let placement = format!(

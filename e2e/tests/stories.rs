@@ -1,10 +1,14 @@
 //! All stories in one program, so that several run at once: most of the time each of them waits. As many fleets as the machine bears
 //! take their turns (`hanse_e2e::Fleet::start`).
+//!
+//! `cargo test` runs the main stories. Each other story is ignored, with the stage of `.ci/run` that runs it.
 
 #[path = "capacity.rs"]
 mod capacity;
 #[path = "chart.rs"]
 mod chart;
+#[path = "check.rs"]
+mod check;
 #[path = "control_plane.rs"]
 mod control_plane;
 #[path = "controllers.rs"]
@@ -25,6 +29,8 @@ mod federation;
 mod fence;
 #[path = "founding.rs"]
 mod founding;
+#[path = "interface.rs"]
+mod interface;
 #[path = "lifecycle.rs"]
 mod lifecycle;
 #[path = "manifests.rs"]
@@ -35,16 +41,24 @@ mod meters;
 mod modes;
 #[path = "operators.rs"]
 mod operators;
+#[path = "packages.rs"]
+mod packages;
 #[path = "parts.rs"]
 mod parts;
 #[path = "placement.rs"]
 mod placement;
+#[path = "quiet.rs"]
+mod quiet;
+#[path = "real_pods.rs"]
+mod real_pods;
 #[path = "recovery.rs"]
 mod recovery;
 #[path = "refusals.rs"]
 mod refusals;
 #[path = "replaced.rs"]
 mod replaced;
+#[path = "rights.rs"]
+mod rights;
 #[path = "seven.rs"]
 mod seven;
 #[path = "shapes.rs"]
@@ -59,3 +73,5 @@ mod surge;
 mod testbed;
 #[path = "unready.rs"]
 mod unready;
+#[path = "upgrade.rs"]
+mod upgrade;

@@ -21,10 +21,17 @@ fn simulate(arguments: &[&str]) -> (bool, String) {
     )
 }
 
-/// More: `cargo run --release -p hanse-sim -- --seeds 0..10000`.
 #[test]
 fn no_promise_is_broken_whatever_fails() {
-    let (passed, said) = simulate(&["--seeds", "0..200"]);
+    let (passed, said) = simulate(&["--seeds", "0..16"]);
+    assert!(passed, "{said}");
+}
+
+/// More: `cargo run --release -p hanse-sim -- --seeds 0..10000`.
+#[test]
+#[ignore = "`.ci/run nightly` runs it"]
+fn no_promise_is_broken_in_hundreds_of_seeds() {
+    let (passed, said) = simulate(&["--seeds", "16..400"]);
     assert!(passed, "{said}");
 }
 
@@ -53,6 +60,7 @@ const fn first_seen(mutation: Mutation) -> u64 {
 }
 
 #[test]
+#[ignore = "`.ci/run nightly` runs it"]
 fn a_fault_in_the_code_is_found_within_a_thousand_seeds() {
     for mutation in Mutation::ALL {
         let first = first_seen(mutation);

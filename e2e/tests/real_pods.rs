@@ -1,0 +1,262 @@
+//! The packaged chart and image on real kubelets: three clusters of three owners, installed with the README's commands.
+//!
+//! The story asserts order, never seconds. It prints the seconds that `docs/figures.md` quotes.
+
+#[path = "real_pods/install.rs"]
+mod install;
+#[path = "real_pods/ticks.rs"]
+mod ticks;
+
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Result, ensure};
+use hanse_e2e::{
+    SOON, await_condition, hold_condition,
+    package::VERSION,
+    real::{self, Machine, OPERATOR_REPOSITORY, RealFleet},
+};
+use serde_json::{Value, json};
+
+use self::ticks::Ticks;
+
+const MEMBERS: [&str; 3] = ["lubeck", "bergen", "riga"];
+
+/// Where the workloads are applied. In the other two they are guests, under the pod security level `Restricted`.
+const HOME: &str = "bergen";
+
+/// The workloads of `singles.yaml`.
+const SINGLES: [&str; 2] = ["fenced", "plain"];
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root and containerd: `.ci/run pods` runs it"]
+async fn an_application_survives_upgrades_and_the_loss_of_a_cluster() -> Result<()> {
+    if let Some(obstacle) = real::obstacle() {
+        anyhow::bail!("not run: {obstacle}");
+    }
+    let mut fleet = RealFleet::start("real-pods", &MEMBERS).await?;
+    install::as_the_readme_says(&fleet).await?;
+    let ticks = Ticks::follow(&fleet);
+    let home = fleet.machine(HOME)?;
+    home.apply(include_str!("real_pods/web.yaml")).await?;
+    home.apply(include_str!("real_pods/singles.yaml")).await?;
+    await_web(&fleet, &MEMBERS).await?;
+    move_singles(&fleet, &ticks, "riga").await?;
+
+    an_upgrade_fails_no_request_and_restarts_no_container(&fleet).await?;
+    frozen_operators_are_replaced_before_a_second_copy_starts(&fleet, &ticks).await?;
+    the_leaders_cluster_loses_power_and_comes_back(&mut fleet, &ticks).await?;
+    a_fence_holds_without_any_operator(&fleet, &ticks).await?;
+    assert_eq!(ticks.overlap("fenced"), None);
+    fleet.end().await
+}
+
+async fn an_upgrade_fails_no_request_and_restarts_no_container(fleet: &RealFleet) -> Result<()> {
+    let before = containers(fleet).await?;
+    let mut client = fleet.switch.client().await?;
+    let mut requests = 0;
+    let load = hold_condition(
+        "every request is answered",
+        Duration::from_hours(1),
+        async || {
+            for machine in &fleet.machines {
+                client.get(&url(machine)).await?;
+                requests += 1;
+            }
+            Ok(())
+        },
+    );
+    tokio::select! {
+        failed = load => failed?,
+        upgraded = upgrade_all(fleet) => upgraded?,
+    }
+    eprintln!("helm upgrade: {requests} requests, none failed");
+    assert_eq!(containers(fleet).await?, before);
+    Ok(())
+}
+
+async fn upgrade_all(fleet: &RealFleet) -> Result<()> {
+    let [old, new] = [VERSION, "next"].map(|tag| format!("{OPERATOR_REPOSITORY}:{tag}"));
+    let chart = fleet.packages.chart();
+    for machine in &fleet.machines {
+        machine
+            .on_node(&["ctr", "--namespace=k8s.io", "images", "tag", &old, &new])
+            .await?;
+        let upgrade = format!(
+            "helm upgrade hanse '{}' --namespace hanse-system --reset-then-reuse-values --set image.tag=next",
+            chart.display()
+        );
+        machine.shell(&upgrade).await?;
+        machine.shell("kubectl --namespace hanse-system rollout status statefulset/hanse && kubectl hanse status --wait").await?;
+    }
+    for machine in &fleet.machines {
+        machine
+            .shell("kubectl --namespace hanse-system rollout status deployment/hanse-standby")
+            .await?;
+        machine
+            .shell("helm test hanse --namespace hanse-system --logs")
+            .await?;
+    }
+    Ok(())
+}
+
+async fn frozen_operators_are_replaced_before_a_second_copy_starts(
+    fleet: &RealFleet,
+    ticks: &Ticks,
+) -> Result<()> {
+    let host = fleet.machine("riga")?;
+    // Cut off as well, so that the Singles have to move even when the operators are back.
+    host.set_connected(&fleet.switch, false).await?;
+    host.on_node(&[
+        "pkill",
+        "-STOP",
+        "--full",
+        "^/usr/local/bin/hanse-operator run",
+    ])
+    .await?;
+    let frozen = Instant::now();
+    host.shell("kubectl wait pod --all-namespaces --selector app=plain --for=delete --timeout=3m")
+        .await?;
+    eprintln!(
+        "frozen operators: the unfenced copy ended after {:.1?}",
+        frozen.elapsed()
+    );
+    for single in SINGLES {
+        ticks.await_running(single, &others("riga")).await?;
+        assert_eq!(ticks.overlap(single), None, "{single}");
+    }
+    host.set_connected(&fleet.switch, true).await?;
+    await_rest(fleet).await
+}
+
+async fn the_leaders_cluster_loses_power_and_comes_back(
+    fleet: &mut RealFleet,
+    ticks: &Ticks,
+) -> Result<()> {
+    let home = fleet.machine(HOME)?;
+    home.shell("kubectl hanse rebalance web").await?;
+    await_web(fleet, &MEMBERS).await?;
+    let leader = home
+        .shell("kubectl get federation hanse --output=jsonpath={.status.leader}")
+        .await?;
+    move_singles(fleet, ticks, &leader).await?;
+
+    let lost = Instant::now();
+    fleet.power_off(&leader).await?;
+    await_web(fleet, &others(&leader)).await?;
+    eprintln!(
+        "power loss: the replacement pod served after {:.1?}",
+        lost.elapsed()
+    );
+    for single in SINGLES {
+        ticks.await_running(single, &others(&leader)).await?;
+        eprintln!(
+            "power loss: the Single '{single}' ran again after {:.1?}",
+            lost.elapsed()
+        );
+    }
+
+    fleet.power_on(&leader).await?;
+    fleet.machine(&leader)?.shell("kubectl wait pod --all-namespaces --selector 'app in (plain, fenced)' --for=delete --timeout=3m").await?;
+    eprintln!(
+        "cold restart: two unfenced copies ran for {:.1?}",
+        ticks.overlap("plain").unwrap_or_default()
+    );
+    assert_eq!(ticks.overlap("fenced"), None);
+    await_rest(fleet).await
+}
+
+async fn a_fence_holds_without_any_operator(fleet: &RealFleet, ticks: &Ticks) -> Result<()> {
+    let name = ticks.await_running("fenced", &MEMBERS).await?;
+    let host = fleet.machine(&name)?;
+    host.shell("helm uninstall hanse --namespace hanse-system")
+        .await?;
+    ticks.await_running("fenced", &others(&name)).await?;
+    // Longer than the kubelet waits before it restarts a container for the third time.
+    hold_condition(
+        "the old copy stays stopped",
+        Duration::from_secs(25),
+        async || {
+            ensure!(
+                ticks.overlap("fenced").is_none(),
+                "it ran beside its successor"
+            );
+            Ok(())
+        },
+    )
+    .await?;
+    let status = host.shell("! kubectl hanse status").await?;
+    ensure!(
+        !status.contains("SAFE") && !status.contains("lease Held"),
+        "{status}"
+    );
+    Ok(())
+}
+
+/// Waits until each of these members serves, and three pods in all.
+async fn await_web(fleet: &RealFleet, members: &[&str]) -> Result<()> {
+    let mut client = fleet.switch.client().await?;
+    let mut pods = BTreeSet::new();
+    await_condition(
+        format!("three pods serve in {members:?}"),
+        SOON,
+        async || {
+            for member in members {
+                let page = client.get(&url(fleet.machine(member)?)).await?;
+                assert!(page.ends_with(" open sesame"), "{page}");
+                pods.insert(page);
+            }
+            ensure!(pods.len() >= 3, "{pods:?}");
+            Ok(())
+        },
+    )
+    .await?;
+    Ok(())
+}
+
+/// Moves both Singles to a member, and then lets them run anywhere.
+async fn move_singles(fleet: &RealFleet, ticks: &Ticks, member: &str) -> Result<()> {
+    for require in [
+        json!({"matchLabels": {"hanse.dev/member": member}}),
+        Value::Null,
+    ] {
+        let patch = json!({"spec": {"placement": {"require": require}}});
+        fleet
+            .machine(HOME)?
+            .shell(&format!(
+                "kubectl patch fwl fenced plain --type=merge --patch '{patch}'"
+            ))
+            .await?;
+        for single in SINGLES {
+            ticks.await_running(single, &[member]).await?;
+        }
+    }
+    await_rest(fleet).await
+}
+
+/// Waits until every member holds its lease and every workload is ready.
+async fn await_rest(fleet: &RealFleet) -> Result<()> {
+    for machine in &fleet.machines {
+        machine.shell("kubectl wait members --all --for=jsonpath={.status.lease}=Held --timeout=2m && kubectl hanse status --wait").await?;
+    }
+    Ok(())
+}
+
+/// The applications' pods, each with the ids of its containers.
+async fn containers(fleet: &RealFleet) -> Result<Vec<String>> {
+    let get = "kubectl get pods --all-namespaces --selector app --output=custom-columns=:.metadata.name,':.status.containerStatuses[*].containerID'";
+    futures::future::try_join_all(fleet.machines.iter().map(|machine| machine.shell(get))).await
+}
+
+fn url(machine: &Machine) -> String {
+    format!("http://{}:30080/", machine.address())
+}
+
+fn others(member: &str) -> Vec<&'static str> {
+    MEMBERS
+        .into_iter()
+        .filter(|other| *other != member)
+        .collect()
+}

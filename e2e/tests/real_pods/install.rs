@@ -1,0 +1,79 @@
+//! Runs the README's install commands, so that these cannot go out of date.
+
+use anyhow::{Context, Result};
+use hanse_e2e::{
+    SOON, await_condition,
+    real::{Machine, RealFleet},
+};
+
+const README: &str = include_str!("../../../README.md");
+
+const OWNERS: [&str; 3] = ["amber", "fjord", "daugava"];
+
+/// The first machine founds the federation, the others join, and all consent to guests.
+pub(super) async fn as_the_readme_says(fleet: &RealFleet) -> Result<()> {
+    let founder = &fleet.machines[0];
+    for (machine, owner) in fleet.machines.iter().zip(OWNERS) {
+        let variables = format!(
+            "NAME={} OWNER={owner} ADDRESS={}:7443",
+            machine.name(),
+            machine.address()
+        );
+        let block = if machine.name() == founder.name() {
+            "federation.found=true"
+        } else {
+            founder
+                .shell(&commands("kubectl hanse invite", &variables)?)
+                .await?;
+            "federation.invitationSecret"
+        };
+        let install = commands(block, &variables)?;
+        tokio::try_join!(machine.shell(&install), provide_load_balancer(machine))?;
+        machine
+            .apply(include_str!("../../../examples/hosting-policy.yaml"))
+            .await?;
+    }
+    for machine in &fleet.machines {
+        machine
+            .shell("kubectl wait hostingpolicy guests --for=condition=Published")
+            .await?;
+        machine
+            .shell(
+                "kubectl wait federation hanse --for=jsonpath='{.status.voters[2]}' --timeout=2m",
+            )
+            .await?;
+        await_condition("all checks pass", SOON, async || {
+            machine.shell("kubectl hanse check").await
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+/// The README's code block that contains `marker`, with other values for its variables.
+fn commands(marker: &str, variables: &str) -> Result<String> {
+    let mut blocks = README
+        .split("```sh\n")
+        .skip(1)
+        .filter_map(|rest| rest.split("```").next());
+    let block = blocks
+        .find(|block| block.contains(marker))
+        .with_context(|| format!("the README has no command with {marker}"))?;
+    let lines = block.lines().map(|line| {
+        if line.starts_with("NAME=") || line.starts_with("OWNER=") {
+            variables
+        } else {
+            line
+        }
+    });
+    Ok(lines.collect::<Vec<_>>().join("\n"))
+}
+
+async fn provide_load_balancer(machine: &Machine) -> Result<()> {
+    let assign = async || {
+        machine
+            .assign_load_balancer("hanse-system", "hanse-peer")
+            .await
+    };
+    Ok(await_condition("the peer Service exists", SOON, assign).await?)
+}

@@ -1,0 +1,50 @@
+# Two Singles that print the time and start in riga. The fenced one has containers of two users, of which one ignores SIGTERM.
+apiVersion: hanse.dev/v1alpha1
+kind: FederatedWorkload
+metadata: {name: fenced, namespace: default}
+spec:
+  placement: {mode: Single, require: {matchLabels: {hanse.dev/member: riga}}}
+  failover: {fencing: Sidecar}
+  manifests:
+    - apiVersion: apps/v1
+      kind: Deployment
+      metadata: {name: fenced}
+      spec:
+        strategy: {type: Recreate}
+        selector: {matchLabels: {app: fenced}}
+        template:
+          metadata: {labels: {app: fenced}}
+          spec:
+            terminationGracePeriodSeconds: 3
+            securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
+            containers:
+              - name: polite
+                image: registry.example/pod:1
+                args: [tick]
+                securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+              - name: stubborn
+                image: registry.example/pod:1
+                args: [tick, stubborn]
+                securityContext: {runAsUser: 1000, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+---
+apiVersion: hanse.dev/v1alpha1
+kind: FederatedWorkload
+metadata: {name: plain, namespace: default}
+spec:
+  placement: {mode: Single, require: {matchLabels: {hanse.dev/member: riga}}}
+  manifests:
+    - apiVersion: apps/v1
+      kind: Deployment
+      metadata: {name: plain}
+      spec:
+        strategy: {type: Recreate}
+        selector: {matchLabels: {app: plain}}
+        template:
+          metadata: {labels: {app: plain}}
+          spec:
+            securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
+            containers:
+              - name: polite
+                image: registry.example/pod:1
+                args: [tick]
+                securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

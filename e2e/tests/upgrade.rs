@@ -1,0 +1,334 @@
+//! Upgrades from the released commits, with their own programs, charts and examples.
+//!
+//! With `RECORD_FIXTURES` set, a story writes the fixtures of its release (`e2e/releases`) instead of upgrading.
+
+use std::{collections::BTreeSet, env, fs};
+
+use anyhow::{Result, ensure};
+use hanse_e2e::{
+    Fleet, Links, MemberPlan, Release, SOON, Workload, await_condition, workspace, yaml,
+};
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use crate::interface::interface_of;
+
+/// The founder, which hosts the workloads as a guest's.
+const HOST: &str = "riga";
+const HOME: &str = "lubeck";
+const MEMBERS: [&str; 3] = [HOST, HOME, "bergen"];
+
+const WEB: Workload = Workload {
+    owner: "amber",
+    namespace: "shop",
+    name: "web",
+};
+
+/// Longer than the restart of an operator: these members have no standby.
+const LEASE: &str = "--lease=30s";
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run nightly` runs it"]
+async fn members_of_85c7827_are_upgraded_one_at_a_time_and_no_pod_restarts() -> Result<()> {
+    let mut fleet = federation_of("85c7827", &[LEASE]).await?;
+    let fenced = yaml::workload(
+        "fenced",
+        "shop",
+        "{mode: Single, require: {matchLabels: {hanse.dev/member: bergen}}}",
+        &[&yaml::deployment("fenced", 1)],
+    );
+    fleet
+        .apply_yaml(HOME, &yaml::with_failover(&fenced, "{fencing: Sidecar}"))
+        .await?;
+    fleet.await_ready(HOME, "fenced", "shop").await?;
+    if env::var_os("RECORD_FIXTURES").is_some() {
+        return record(fleet, "85c7827").await;
+    }
+    // Without a standby a member is silent during its restart, and others would add pods for it.
+    fleet
+        .patch_workload(
+            HOME,
+            &WEB,
+            &json!({"spec": {"failover": {"surge": "Never"}}}),
+        )
+        .await?;
+    fleet.await_ready(HOME, "web", "shop").await?;
+    let before = pods(&fleet).await?;
+    fleet.use_release(Release::current().await?);
+    for member in MEMBERS {
+        fleet.upgrade(&[member]).await?;
+        let operator = fleet.operator(member)?;
+        operator
+            .restart_with("--fence-image=hanse-operator:next")
+            .await?;
+        fleet.await_admission(member, member).await?;
+        an_edit_reaches_every_host(&fleet, member).await?;
+        assert_eq!(pods(&fleet).await?, before, "after the upgrade of {member}");
+    }
+    objects_are_found_by_label_and_removed(&fleet).await?;
+    fleet.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run nightly` runs it"]
+async fn members_of_e9f10fb_are_upgraded_at_once_and_take_edits() -> Result<()> {
+    let flags = [
+        "--raft-heartbeat=300ms",
+        "--election-min=1s",
+        "--election-max=1500ms",
+    ];
+    let mut fleet = federation_of("e9f10fb", &flags).await?;
+    // That release gave `replicas` to every Deployment. Today's rules ask which one is meant.
+    let both = [yaml::deployment("front", 3), yaml::deployment("back", 3)];
+    fleet
+        .apply_yaml(
+            HOME,
+            &yaml::workload(
+                "pair",
+                "default",
+                "{replicas: 3, require: {matchLabels: {own: amber}}}",
+                &[&both[0], &both[1]],
+            ),
+        )
+        .await?;
+    fleet.await_ready(HOME, "pair", "default").await?;
+    if env::var_os("RECORD_FIXTURES").is_some() {
+        return record(fleet, "e9f10fb").await;
+    }
+    let before = pods(&fleet).await?;
+    fleet.use_release(Release::current().await?);
+    fleet.upgrade(&MEMBERS).await?;
+    an_edit_reaches_every_host(&fleet, "upgraded").await?;
+    fleet
+        .await_words(HOME, "pair", "default", "`placement.scales`")
+        .await?;
+    fleet
+        .merge(
+            HOME,
+            "fwl/pair",
+            "default",
+            "kubectl-edit",
+            r#"{"spec": {"placement": {"replicas": null}}}"#,
+        )
+        .await?;
+    fleet.await_ready(HOME, "pair", "default").await?;
+    // A `Single` stops until its member holds a lease again: that release stored none.
+    let after = pods(&fleet).await?;
+    let restarted = before
+        .difference(&after)
+        .filter(|pod| !pod.contains("collector"));
+    assert_eq!(restarted.collect::<Vec<_>>(), [""; 0]);
+    let log = fs::read_to_string(fleet.operator_of(HOME)?.log())?;
+    assert_eq!(log.matches("this flag is ignored").count(), flags.len());
+
+    objects_are_found_by_label_and_removed(&fleet).await?;
+    fleet.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run nightly` runs it"]
+async fn the_chart_of_each_release_is_upgraded_with_its_values_and_takes_its_examples() -> Result<()>
+{
+    let mut fleet = Fleet::start("upgrade-chart", [MemberPlan::new(HOME)], Links::Direct).await?;
+    let cluster = fleet.cluster(HOME)?;
+    let today = Release::current().await?.chart();
+    for commit in ["e9f10fb", "85c7827"] {
+        let release = Release::of_commit(commit).await?;
+        let values = format!("--values={}/values.yaml", release.chart());
+        let member = "--set=member.name=lubeck,member.owner=amber,federation.found=true";
+        cluster
+            .helm(&["install", "hanse", &release.chart(), &values, member])
+            .await?;
+        for reuse in ["--reuse-values", "--reset-then-reuse-values"] {
+            let notes = cluster.helm(&["upgrade", "hanse", &today, reuse]).await?;
+            assert_eq!(
+                notes.contains("timings.electionMin is ignored"),
+                commit == "e9f10fb",
+                "{notes}"
+            );
+        }
+        let examples = release.sources.join("examples");
+        cluster
+            .kubectl(&["apply", "-f", &examples.to_string_lossy()])
+            .await?;
+        cluster.helm(&["uninstall", "hanse"]).await?;
+    }
+    fleet.end().await
+}
+
+/// Three members of two owners that run the release's examples.
+async fn federation_of(commit: &str, flags: &[&str]) -> Result<Fleet> {
+    let release = Release::of_commit(commit).await?;
+    let plans = MEMBERS.map(|name| {
+        let owner = if name == HOST { "daugava" } else { WEB.owner };
+        let operator_flags = flags.iter().map(ToString::to_string).collect();
+        MemberPlan {
+            operator_flags,
+            // On one node, a ReplicaSet that shrinks after a surge deletes its newest pods.
+            nodes: 1,
+            ..MemberPlan::new(name).owner(owner).label("own", owner)
+        }
+    });
+    let mut fleet = Fleet::start(&format!("upgrade-{commit}"), plans, Links::Direct).await?;
+    fleet.use_release(release);
+    fleet.federate().await?;
+    fleet.await_consent_of_all(HOME).await?;
+    fleet.create_namespaces("bergen", &["shop"]).await?;
+    for example in ["web.yaml", "single.yaml"] {
+        fleet.apply_example(HOME, example).await?;
+    }
+    fleet.await_ready(HOME, "web", "shop").await?;
+    fleet.await_ready(HOME, "collector", "billing").await?;
+    Ok(fleet)
+}
+
+/// The name and UID of every pod in every member.
+async fn pods(fleet: &Fleet) -> Result<BTreeSet<String>> {
+    let columns = "--output=custom-columns=:.metadata.name,:.metadata.uid";
+    let mut all = BTreeSet::new();
+    for member in MEMBERS {
+        let listed = fleet
+            .kubectl(
+                member,
+                &["get", "pods", "--all-namespaces", "--no-headers", columns],
+            )
+            .await?;
+        all.extend(
+            listed
+                .lines()
+                .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")),
+        );
+    }
+    Ok(all)
+}
+
+async fn an_edit_reaches_every_host(fleet: &Fleet, text: &str) -> Result<()> {
+    let patch =
+        json!([{"op": "add", "path": "/spec/manifests/0/data/edit", "value": text}]).to_string();
+    fleet
+        .kubectl(
+            HOME,
+            &[
+                "patch",
+                "fwl/web",
+                "-n",
+                "shop",
+                "--type=json",
+                "-p",
+                &patch,
+            ],
+        )
+        .await?;
+    for member in MEMBERS {
+        let namespace = fleet.namespace_in(member, WEB.owner, WEB.namespace)?;
+        fleet
+            .await_value(member, "configmap/web", &namespace, "{.data.edit}", text)
+            .await?;
+    }
+    fleet.await_ready(HOME, "web", "shop").await?;
+    fleet.await_ready(HOME, "collector", "billing").await
+}
+
+async fn objects_are_found_by_label_and_removed(fleet: &Fleet) -> Result<()> {
+    let selector = "--selector=hanse.dev/owner=amber,hanse.dev/workload-namespace=shop,hanse.dev/workload-name=web";
+    let get = [
+        "get",
+        "configmap,service,deployment",
+        "--all-namespaces",
+        "--output=name",
+        selector,
+    ];
+    for member in MEMBERS {
+        assert_eq!(
+            fleet.kubectl(member, &get).await?,
+            "configmap/web\nservice/web\ndeployment.apps/web\n"
+        );
+    }
+    fleet.delete_workload(HOME, &WEB).await?;
+    await_condition("its objects are gone", SOON, async || {
+        for member in MEMBERS {
+            let left = fleet.kubectl(member, &get).await?;
+            ensure!(left.is_empty(), "{member} has {left}");
+        }
+        Ok(())
+    })
+    .await?;
+    fleet
+        .await_value(
+            HOST,
+            "namespace/amber--shop",
+            "default",
+            "{.metadata.name}",
+            "",
+        )
+        .await
+}
+
+/// Saves the release's interface, all inventories, and the founder's backup and data directory.
+async fn record(mut fleet: Fleet, commit: &str) -> Result<()> {
+    let release = Release::of_commit(commit).await?;
+    let directory = workspace::root().join("e2e/releases").join(commit);
+    fs::create_dir_all(&directory)?;
+    let interface = interface_of(&release)?;
+    let has_backups = interface.contains("flag hanse-operator backup --data-dir");
+    fs::write(
+        directory.join("interface.txt"),
+        Vec::from_iter(interface).join("\n") + "\n",
+    )?;
+
+    let mut inventories = Vec::new();
+    for member in MEMBERS {
+        let get = [
+            "get",
+            "configmaps",
+            "-n",
+            "hanse-system",
+            "-l",
+            "hanse.dev/inventory",
+            "-o",
+            "jsonpath={.items}",
+        ];
+        inventories.extend(serde_json::from_str::<Vec<Value>>(
+            &fleet.kubectl(member, &get).await?,
+        )?);
+    }
+    fs::write(
+        directory.join("inventories.json"),
+        serde_json::to_string_pretty(&inventories)? + "\n",
+    )?;
+
+    // So that no table of the ledger is empty: an edit, a cordon, a lost member with pending removals, open invitations.
+    an_edit_reaches_every_host(&fleet, "recorded").await?;
+    fleet
+        .patch_member(HOME, &json!({"spec": {"scheduling": "Cordoned"}}))
+        .await?;
+    fleet.kill("bergen").await?;
+    fleet
+        .await_value(HOST, "member/bergen", "default", "{.status.lease}", "Lost")
+        .await?;
+    await_condition("the founder takes over replicas", SOON, async || {
+        ensure!(fleet.replicas(HOST, &WEB).await? > Some(2), "it runs two");
+        Ok(())
+    })
+    .await?;
+    for owner in ["fjord", "vistula"] {
+        fleet.invite(HOST, owner, &[]).await?;
+    }
+    let operator = fleet.operator(HOST)?;
+    if has_backups {
+        let mut backup = Command::new(release.binaries.operator());
+        backup
+            .args(["backup", "--data-dir"])
+            .arg(operator.data_dir())
+            .stdout(fs::File::create(directory.join("backup"))?);
+        ensure!(backup.status().await?.success(), "the backup failed");
+    }
+    operator.stop().await?;
+    let mut tar = Command::new("tar");
+    tar.arg("-czf")
+        .arg(directory.join("data.tar.gz"))
+        .arg(".")
+        .current_dir(operator.data_dir());
+    ensure!(tar.status().await?.success(), "tar failed");
+    fleet.end().await
+}
