@@ -18,6 +18,7 @@ spec:
     mode: Single
   failover:
     # A container in the pod ends the copy too, even when no operator runs. With `runAsUser` set it needs no privileges.
+    # It has the operator's image, which the nodes must be able to pull without a pull secret.
     fencing: Sidecar
   manifests:
     - apiVersion: apps/v1

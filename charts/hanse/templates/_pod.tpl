@@ -63,7 +63,7 @@ spec:
         httpGet: {path: /healthz, port: admin}
         periodSeconds: 2
         failureThreshold: 60
-      # A frozen operator stops no `Single`. It is replaced after about 12 s, before a successor starts elsewhere. It cannot
+      # A frozen operator stops no `Single`. It is replaced after about 12 s. It cannot
       # react to SIGTERM either, so it gets no grace period.
       livenessProbe:
         httpGet: {path: /healthz, port: admin}

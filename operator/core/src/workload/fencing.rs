@@ -161,7 +161,7 @@ pub fn without_fence(object: &Value) -> Option<Value> {
 /// `wanted` with the fences that the pods of `live` have; `None` if these are up to date or must not be kept.
 ///
 /// The fences name the operator's image, so without this every upgrade of the operator would restart the application. They are not kept
-/// where no pod runs, where they ask for another member or workload, or where somebody else than `manager` has edited them.
+/// where no pod is ready, where they ask other operators or for another workload, or where somebody else than `manager` has edited them.
 #[must_use]
 pub fn with_running_fences(wanted: &Value, live: &Value, manager: &str) -> Option<Value> {
     let pointer = GroupKind::of(wanted).pod_pointer()?;
@@ -173,7 +173,12 @@ pub fn with_running_fences(wanted: &Value, live: &Value, manager: &str) -> Optio
     let is_edited = items(&live["metadata"]["managedFields"]).any(|entry| {
         entry["manager"] != manager && entry["fieldsV1"].to_string().contains(CONTAINER)
     });
-    if is_current || is_edited || live["spec"]["replicas"] == 0 || !terms(old).eq(terms(new)) {
+    if is_current
+        || is_edited
+        || !has_pods_to_spare(live)
+        || !terms(old).eq(terms(new))
+        || addresses(old).is_disjoint(&addresses(new))
+    {
         return None;
     }
     let mut kept = wanted.clone();
@@ -196,6 +201,24 @@ pub fn has_same_pods(one: &Value, other: &Value) -> bool {
     one.pointer(template) == other.pointer(template)
 }
 
+/// Whether a new fence would do harm. Where no pod is ready, the old fence may be the cause. The pods of a Job cannot change.
+fn has_pods_to_spare(live: &Value) -> bool {
+    let status = &live["status"];
+    let ready = status["readyReplicas"]
+        .as_u64()
+        .or_else(|| status["numberReady"].as_u64());
+    ready > Some(0) || live["kind"] == "Job" || live["kind"] == "Pod"
+}
+
+/// The addresses at which a fence asks the operators.
+fn addresses(fence: &Value) -> BTreeSet<&str> {
+    let lists = items(&fence["env"]).filter(|variable| variable["name"] == "HANSE_FENCE_ASK");
+    lists
+        .filter_map(|variable| variable["value"].as_str())
+        .flat_map(|list| list.split(','))
+        .collect()
+}
+
 /// The settings of a fence other than the addresses of the operators.
 fn terms(fence: &Value) -> impl Iterator<Item = &Value> {
     items(&fence["env"]).filter(|variable| variable["name"] != "HANSE_FENCE_ASK")
@@ -206,9 +229,11 @@ fn fences(pod: &Value) -> impl Iterator<Item = &Value> {
 }
 
 fn is_fence(container: &Value) -> bool {
-    container["name"]
-        .as_str()
-        .is_some_and(|name| name.starts_with(CONTAINER))
+    let name = container["name"].as_str().unwrap_or_default();
+    name == CONTAINER
+        || name
+            .rsplit_once('-')
+            .is_some_and(|(prefix, user)| prefix == CONTAINER && user.parse::<u64>().is_ok())
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {

@@ -99,7 +99,7 @@ fn what_stays_without_its_workload_loses_its_fence_and_nothing_else() {
     let fenced = json!({"initContainers": [{"name": "hanse-fence"}, {"name": "migrate"}]});
     let expected = json!({"spec": {"template": {"spec": pod}}});
     assert_eq!(without_fence(&web(fenced)), Some(expected));
-    let other = json!({"initContainers": [{"name": "migrate"}]});
+    let other = json!({"initContainers": [{"name": "hanse-fence-setup"}]});
     assert_eq!(without_fence(&web(other)), None);
     assert_eq!(without_fence(&object("v1", "Service", &json!({}))), None);
 }
@@ -126,16 +126,17 @@ fn containers_of_several_users_get_one_unprivileged_fence_for_each_user() {
 #[test]
 fn running_pods_keep_the_fence_of_an_older_operator_unless_it_is_wrong_for_them() {
     let pod = fenced(&json!({"initContainers": [{"name": "migrate"}]}));
-    let live = object(
+    let mut live = object(
         "apps/v1",
         "Deployment",
         &json!({"replicas": 1, "template": {"spec": pod}}),
     );
+    live["status"] = json!({"readyReplicas": 1});
     assert_eq!(with_running_fences(&live, &live, "hanse"), None);
     let mut wanted = live.clone();
     let fence = &mut wanted["spec"]["template"]["spec"]["initContainers"][0];
     fence["image"] = json!("hanse-operator:2");
-    fence["env"][0]["value"] = json!("other:7444");
+    fence["env"][0]["value"] = json!("other:7444,hanse:7444");
     assert_eq!(
         with_running_fences(&wanted, &live, "hanse"),
         Some(live.clone())
@@ -143,7 +144,11 @@ fn running_pods_keep_the_fence_of_an_older_operator_unless_it_is_wrong_for_them(
 
     let edit = json!({"manager": "kubectl-edit", "fieldsV1": {r#"k:{"name":"hanse-fence"}"#: {}}});
     for (pointer, value) in [
-        ("/spec/replicas", json!(0)),
+        ("/status", json!({})),
+        (
+            "/spec/template/spec/initContainers/0/env/0/value",
+            json!("gone:7444"),
+        ),
         (
             "/spec/template/spec/initContainers/0/env/1/value",
             json!("another key"),
