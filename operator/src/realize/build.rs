@@ -7,7 +7,8 @@ use hanse_core::{
     id::Digest,
     slice::AssignedPlacement,
     workload::{
-        Autoscaler, Manifest, OnImmutable, SERVER_ANNOTATIONS, ScalePath, ScaleTarget, Share, Stop,
+        Autoscaler, Manifest, OnImmutable, SERVER_ANNOTATIONS, SERVER_SET, ScalePath, ScaleTarget,
+        Share, Stop,
     },
 };
 use k8s_openapi::ByteString;
@@ -197,6 +198,7 @@ fn leave_to_controllers(object: &mut Value) {
     if let Some(fields) = object.as_object_mut() {
         fields.remove("status");
     }
+    entry(object, "metadata").retain(|name, _| !SERVER_SET.contains(&name.as_str()));
     let annotations = object.pointer_mut("/metadata/annotations");
     if let Some(annotations) = annotations.and_then(Value::as_object_mut) {
         annotations.retain(|name, _| !SERVER_ANNOTATIONS.contains(&name.as_str()));

@@ -6,7 +6,7 @@ use hanse_core::{
     command::Command,
     health::Rules,
     id::{Generation, WorkloadKey},
-    slice::{PlacementPhase, PlacementReport, Reports, Slice},
+    slice::{AssignedPlacement, PlacementPhase, PlacementReport, Reports, Slice},
     workload::ManifestId,
 };
 use parking_lot::Mutex;
@@ -95,17 +95,25 @@ impl Host {
     }
 
     /// Brings the inventory of a workload to the current format, if an older release wrote it.
-    pub(super) async fn migrate(&self, key: &WorkloadKey) -> Result<(), CallError> {
-        let outdated = self
-            .inventories
-            .lock()
-            .get(key)
-            .filter(|it| it.needs_migration)
-            .cloned();
-        if let Some(mut inventory) = outdated {
-            inventory::migrate(&self.cluster, &self.objects, key, &mut inventory).await?;
-            self.inventories.lock().insert(key.clone(), inventory);
-        }
+    pub(super) async fn migrate(
+        &self,
+        key: &WorkloadKey,
+        placement: Option<&AssignedPlacement>,
+    ) -> Result<(), CallError> {
+        let mut inventory = match self.inventories.lock().get_mut(key) {
+            Some(outdated) if outdated.needs_migration => {
+                // Before any call that may fail: a `Single` has to stop with the lease in any case.
+                if let Some(Ok(Command::PutWorkload { spec, .. })) =
+                    placement.map(|it| it.proof.read())
+                {
+                    outdated.learn_stops(&spec);
+                }
+                outdated.clone()
+            }
+            Some(_) | None => return Ok(()),
+        };
+        inventory::migrate(&self.cluster, &self.objects, key, &mut inventory).await?;
+        self.inventories.lock().insert(key.clone(), inventory);
         Ok(())
     }
 

@@ -42,11 +42,23 @@ impl Host {
         let Some(slice) = self.slice() else {
             return Next::Retry;
         };
-        if let Err(error) = self.migrate(&key).await {
-            warn!(workload = %key, %error, "cannot migrate the inventory, trying again");
+        let (placement, removal) = (slice.placements.get(&key), slice.removals.get(&key));
+        if let Err(error) = self.migrate(&key, placement.map(|it| &**it)).await {
+            let message =
+                format!("cannot migrate the labels of its objects, trying again: {error}");
+            if let Some(placement) = placement {
+                let report = PlacementReport {
+                    phase: PlacementPhase::Failed,
+                    message: bounded(&message),
+                    ..self.assess(&key, placement)
+                };
+                self.report(&key, report);
+            } else if let Some(removal) = removal {
+                self.report_removal(&key, removal.epoch, &message);
+            }
             return Next::Retry;
         }
-        match (slice.placements.get(&key), slice.removals.get(&key)) {
+        match (placement, removal) {
             (Some(placement), _) => self.realize(&slice, &key, placement).await,
             (None, Some(removal)) => self.remove(&key, *removal).await,
             // A workload without a row in the slice is not deleted.

@@ -6,7 +6,7 @@
 
 use hanse_core::{
     id::{Epoch, WorkloadKey},
-    workload::ScalePath,
+    workload::{ScalePath, Stop, WorkloadSpec},
 };
 use hanse_crds::names;
 use kube::{ResourceExt, api::DynamicObject};
@@ -65,11 +65,25 @@ fn convert(object: StoredObject) -> (ObjectId, Entry) {
         wave: id.group_kind().wave(),
         // Format 1 has no adoption.
         made: true,
-        // The first round takes these two from the manifest.
         stop: None,
         scale: ScalePath::default(),
     };
     (id, entry)
+}
+
+impl Inventory {
+    /// Notes how each object is stopped when the lease ends. Format 1 does not store that.
+    pub(in crate::realize) fn learn_stops(&mut self, spec: &WorkloadSpec) {
+        if !spec.stops_with_lease() {
+            return;
+        }
+        for (id, entry) in &mut self.objects {
+            let manifest = spec.manifests.iter().find(|it| it.id() == id.manifest());
+            entry.stop = manifest
+                .and_then(|it| it.stop().ok()?)
+                .filter(|stop| *stop != Stop::Nothing);
+        }
+    }
 }
 
 /// Gives the objects and the guest namespace of an inventory the current marks, then stores it in the current format.

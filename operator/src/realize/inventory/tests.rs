@@ -1,5 +1,6 @@
 //! The inventories that the releases wrote (`e2e/releases`).
 
+use hanse_core::workload::{Mode, PlacementRules, WorkloadSpec};
 use serde_json::{Value, json};
 
 use super::*;
@@ -54,5 +55,23 @@ fn inventories_of_format_1_keep_their_epoch_objects_and_namespace() {
         objects.sort_by_key(|object| object["group"].to_string());
         assert_eq!(json!(inventory), expected);
         assert!(inventory.needs_migration);
+    }
+}
+
+#[test]
+fn a_single_of_format_1_is_stopped_with_the_lease_once_its_specification_is_known() {
+    let text = r#"{"epoch": 7, "objects": [{"apiVersion": "apps/v1", "kind": "Deployment", "namespace": "shop", "name": "web"}]}"#;
+    let web = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}});
+    for (mode, expected) in [(Mode::Single, Some(Stop::Scale)), (Mode::Divided, None)] {
+        let mut inventory = format1::parse(text).unwrap();
+        inventory.learn_stops(
+            &WorkloadSpec::new(
+                vec![web.clone()],
+                PlacementRules::new(mode),
+                &"shop".parse().unwrap(),
+            )
+            .unwrap(),
+        );
+        assert_eq!(inventory.to_stop().map(|(.., stop)| stop).next(), expected);
     }
 }
