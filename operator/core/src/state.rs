@@ -96,7 +96,7 @@ pub struct State {
     /// What commands and rules may be used.
     #[serde(default, skip_serializing_if = "Level::is_first")]
     pub level: Level,
-    /// Whether the ledger was written in format 1, and no newer operator has described itself since.
+    /// Whether the ledger was written in format 1, and has no command in a newer encoding yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub format_1: bool,
     /// The last time it went on without a majority of its voters, if it ever did.

@@ -1,7 +1,7 @@
 //! Ledgers of format 1: their snapshots are converted, and their logs are applied by the rules under which they were written.
 //!
 //! A replica that replays the log and a replica that reads a later snapshot must reach the same state. So, while [`State::format_1`] is
-//! set, the state holds nothing that a snapshot of format 1 could not tell. The first `Describe` of a newer operator clears the flag.
+//! set, the state holds nothing that a snapshot of format 1 could not tell. The first command in a newer encoding clears the flag.
 
 mod convert;
 
@@ -34,6 +34,10 @@ impl State {
         command: Command,
     ) -> Result<u64, Rejection> {
         let issuer = self.authorize(signed, &command);
+        if issuer.is_ok() && is_of_newer_operator(signed, &command) {
+            self.format_1 = false;
+            return self.execute(index, signed, command);
+        }
         let changed = match &command {
             Command::PutWorkload { key, .. } => vec![key.clone()],
             Command::Assign { changes, .. } => {
@@ -46,10 +50,6 @@ impl State {
             Command::Found { .. } => {
                 self.execute(index, signed, command)?;
                 self.begin_format_1();
-            }
-            Command::Describe { .. } if signed.read().is_ok() => {
-                self.execute(index, signed, command)?;
-                self.format_1 = false;
             }
             Command::Describe { attributes, .. } => {
                 self.set_attributes(index, &issuer?, attributes)?;
@@ -144,6 +144,18 @@ impl State {
             }
         }
     }
+}
+
+/// Whether the command is in today's encoding, and format 1 has another one for it.
+fn is_of_newer_operator(signed: &SignedCommand, command: &Command) -> bool {
+    let differs = match command {
+        Command::Assign { changes, .. } => !changes.is_empty(),
+        other => matches!(
+            other,
+            Command::Describe { .. } | Command::RemoveWorkload { .. }
+        ),
+    };
+    differs && signed.read().is_ok()
 }
 
 fn workload(index: u64, home: MemberName, signed: &SignedCommand, spec: WorkloadSpec) -> Workload {
