@@ -14,9 +14,10 @@ const POD: &str = "{apiVersion: v1, kind: Pod, metadata: {name: solo}, spec: {co
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_default_rights_run_usual_applications_and_name_the_value_for_others() -> Result<()> {
-    let fleet = Fleet::federated("rights", [MemberPlan::new(HOME).owner("amber")]).await?;
+    let mut fleet = Fleet::federated("rights", [MemberPlan::new(HOME).owner("amber")]).await?;
     usual_shapes_become_ready(&fleet).await?;
     a_foreign_secret_is_neither_shown_nor_adopted_without_consent(&fleet).await?;
+    a_secret_that_replaces_an_adopted_one_needs_its_own_consent(&mut fleet).await?;
     no_token_is_issued_for_a_foreign_account(&fleet).await?;
     missing_rights_are_named_and_heal_when_they_are_granted(&fleet).await?;
     fleet.end().await
@@ -95,6 +96,28 @@ async fn a_foreign_secret_is_neither_shown_nor_adopted_without_consent(
     fleet
         .await_value(HOME, "secret/login", "default", "{.data.added}", "Mg==")
         .await
+}
+
+async fn a_secret_that_replaces_an_adopted_one_needs_its_own_consent(
+    fleet: &mut Fleet,
+) -> Result<()> {
+    fleet.await_ready(HOME, "greedy", "default").await?;
+    fleet.operator(HOME)?.stop().await?;
+    fleet.kubectl(HOME, &["delete", "secret", "login"]).await?;
+    fleet
+        .kubectl(HOME, &["create", "secret", "generic", "login"])
+        .await?;
+    fleet.operator(HOME)?.restart()?;
+    fleet
+        .await_words(HOME, "greedy", "default", "adoptable-by")
+        .await?;
+    assert_eq!(
+        fleet
+            .value(HOME, "secret/login", "default", "{.data}")
+            .await?,
+        ""
+    );
+    Ok(())
 }
 
 async fn no_token_is_issued_for_a_foreign_account(fleet: &Fleet) -> Result<()> {

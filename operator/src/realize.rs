@@ -16,6 +16,7 @@
 //!   of those objects, from watches.
 //! - [`objects`], [`namespace`], [`object_id`]: access to objects. [`marks`], [`owned`]: what in an object is Hanse's.
 //!   [`used`]: what others would lose with an object.
+//! - [`protected`]: the objects of others that a workload gets only with their consent.
 //! - [`marked`]: what is here although no inventory names it.
 //! - [`stop`]: stops `Single` workloads while this member's lease is over, beside the rounds and before the first slice.
 //! - [`fences`]: keeps the fences of running pods when the operator is upgraded.
@@ -52,6 +53,7 @@ mod object_id;
 mod objects;
 mod owned;
 mod pods;
+mod protected;
 mod record;
 mod remove;
 mod round;

@@ -3,7 +3,6 @@
 
 use hanse_core::{
     id::WorkloadKey,
-    rights::is_adoptable_without_consent,
     workload::{Adopt, SERVER_SET, ScalePath},
 };
 use hanse_crds::names;
@@ -153,35 +152,6 @@ impl Round<'_> {
         }
     }
 
-    /// Whether an existing object needs no consent to be adopted, or names this workload in its annotation.
-    fn has_consent(&self, id: &ObjectId, found: &DynamicObject) -> bool {
-        is_adoptable_without_consent(&id.group_kind())
-            || found.annotations().get(names::ADOPTABLE_BY_ANNOTATION)
-                == Some(&self.key().to_string())
-    }
-
-    /// Refuses a Secret that Kubernetes would fill with the token of somebody else's `ServiceAccount`.
-    pub(super) fn check_token(&self, built: &BuiltObject) -> Result<(), CallError> {
-        if !built.id.is("", "Secret")
-            || built.object["type"] != "kubernetes.io/service-account-token"
-        {
-            return Ok(());
-        }
-        let name = &built.object["metadata"]["annotations"]["kubernetes.io/service-account.name"];
-        let account = ObjectId {
-            kind: "ServiceAccount".to_owned(),
-            name: name.as_str().unwrap_or_default().to_owned(),
-            ..built.id.clone()
-        };
-        if self.inventory.objects.contains_key(&account) {
-            return Ok(());
-        }
-        let message = format!(
-            "it asks for a token of {account}, which is not part of this workload; add the account to `manifests`"
-        );
-        Err(CallError::Refused { code: 403, message })
-    }
-
     /// Marks an object that existed before as adopted. A Namespace that existed before gets no marks at all: any number of
     /// workloads may bring it.
     pub(super) fn mark_as_found(&self, built: &mut BuiltObject) {
@@ -280,7 +250,7 @@ impl Round<'_> {
 }
 
 /// Whether Hanse has applied an object, whatever marks it has.
-fn was_applied(object: &DynamicObject) -> bool {
+pub(super) fn was_applied(object: &DynamicObject) -> bool {
     let mut managers = object.metadata.managed_fields.iter().flatten();
     managers.any(|entry| {
         entry.manager.as_deref() == Some(names::FIELD_MANAGER)

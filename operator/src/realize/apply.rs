@@ -249,7 +249,7 @@ impl Round<'_> {
             leave_count(&mut built, live);
         }
         self.mark_as_found(&mut built);
-        self.check_token(&built)?;
+        self.check_protected(&built).await?;
         self.keep_running_fences(&mut built).await?;
         self.busy = true;
         let BuiltObject { id, version, .. } = &built;

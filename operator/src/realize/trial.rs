@@ -121,7 +121,7 @@ impl Round<'_> {
             leave_count(built, &before);
         }
         self.mark_as_found(built);
-        self.check_token(built)?;
+        self.check_protected(built).await?;
         self.keep_running_fences(built).await?;
         let without_storing = PatchParams {
             dry_run: true,
