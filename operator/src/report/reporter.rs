@@ -1,6 +1,6 @@
 //! The loops that compute the status of all objects and write it.
 
-use std::sync::Arc;
+use std::{pin::pin, sync::Arc};
 
 use hanse_core::{
     id::MemberName,
@@ -9,7 +9,7 @@ use hanse_core::{
 use hanse_crds::{Federation, HostingPolicy, Member, MemberSpec, names};
 use kube::{Api, api::ObjectMeta};
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
@@ -136,8 +136,17 @@ impl Reporter<'_> {
         let slice = self.uplink.slice().borrow().clone();
         self.federation(slice.as_deref(), standing, growth).await?;
         let Some(slice) = slice else { return Ok(()) };
-        self.members(&slice).await?;
-        self.policies(&slice).await
+        let mut rows = pin!(async {
+            self.members(&slice).await?;
+            self.policies(&slice).await
+        });
+        // Thousands of members take minutes to write, and the operator must not look silent meanwhile.
+        loop {
+            match timeout(federation::REPORTS_EVERY, &mut rows).await {
+                Ok(written) => return written,
+                Err(_) => self.federation(Some(&slice), standing, growth).await?,
+            }
+        }
     }
 
     async fn federation(
