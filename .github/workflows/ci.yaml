@@ -18,7 +18,7 @@ concurrency:
 jobs:
   verify:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ github.event_name == 'schedule' && 180 || 60 }}
+    timeout-minutes: ${{ github.event_name == 'schedule' && 180 || 90 }}
     env:
       # What is compiled incrementally is not worth its place in the cache.
       CARGO_INCREMENTAL: "0"

@@ -138,10 +138,19 @@ async fn the_leaders_cluster_loses_power_and_comes_back(
     let home = fleet.machine(HOME)?;
     home.shell("kubectl hanse rebalance web").await?;
     await_web(fleet, &MEMBERS).await?;
-    let leader = home
-        .shell("kubectl get federation hanse --output=jsonpath={.status.leader}")
-        .await?;
-    move_singles(fleet, ticks, &leader).await?;
+    let ask = "kubectl get federation hanse --output=jsonpath={.status.leader}";
+    let leader = await_condition(
+        "the Singles run in the leader's cluster",
+        SOON,
+        async || {
+            let leader = home.shell(ask).await?;
+            ensure!(!leader.is_empty(), "nobody leads");
+            move_singles(fleet, ticks, &leader).await?;
+            ensure!(home.shell(ask).await? == leader, "{leader} leads no more");
+            Ok(leader)
+        },
+    )
+    .await?;
 
     let lost = Instant::now();
     fleet.power_off(&leader).await?;

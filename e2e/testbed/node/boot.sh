@@ -120,9 +120,9 @@ resolvConf: ""
 volumePluginDir: /var/lib/kubelet/volume-plugins
 END
   start "$NODE" kubelet --config=kubelet.yaml --kubeconfig=admin.kubeconfig --node-ip="$ADDRESS"
-  # The limits of conntrack hold for the whole host; 0 leaves them alone.
+  # The limits of conntrack hold for the whole host; 0 leaves them alone. Masquerading does without the module br_netfilter.
   start "$NODE" kube-proxy --kubeconfig=admin.kubeconfig --cluster-cidr=$PODS --oom-score-adj=0 --conntrack-max-per-core=0 \
-    --conntrack-min=0 --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0
+    --masquerade-all --conntrack-min=0 --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0
   # Answers are cached for 30 s, as in most clusters.
   cat >Corefile <<END
 .:53 {
