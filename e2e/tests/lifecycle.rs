@@ -1,4 +1,4 @@
-//! What becomes of a workload's objects when it moves, is stopped, is written in another version, or is deleted.
+//! A workload's objects when it moves, is stopped, is written in another version, or is deleted.
 //! Runs in the fleet of `quiet.rs`.
 
 use std::time::Duration;

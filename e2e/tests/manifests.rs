@@ -1,4 +1,4 @@
-//! What users really put into a workload: the federation does with it what one cluster would do.
+//! The federation treats real manifests as one cluster would.
 //! Runs in the fleet of `quiet.rs`.
 
 use std::{collections::BTreeMap, time::Duration};

@@ -1,4 +1,4 @@
-//! What one member cannot take goes to those that can.
+//! A share that one member refuses moves to other members.
 //! Runs in the fleet of `quiet.rs`.
 
 use anyhow::{Result, ensure};
