@@ -47,6 +47,12 @@ pub const KEEPS_ANNOTATION: &str = "hanse.dev/keeps";
 /// Value of the labels that only say yes.
 pub const TRUE: &str = "true";
 
+/// Annotation on a Job or Pod in a host: the hash of its manifest.
+pub const MANIFEST_ANNOTATION: &str = "hanse.dev/manifest";
+
+/// Annotation on a `ServiceAccount` in a host: the pull secrets of its manifest, as opposed to injected ones.
+pub const PULL_SECRETS_ANNOTATION: &str = "hanse.dev/pull-secrets";
+
 /// Annotation on every object applied in a host: the epoch of the placement it belongs to.
 pub const EPOCH_ANNOTATION: &str = "hanse.dev/epoch";
 /// Annotation on a workload: `<ledger generation>:<SHA-256 of the canonical spec>` of what the operator last wrote there.

@@ -107,7 +107,7 @@ pub(crate) fn manifests(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
         "minItems": 1,
-        "maxItems": 64,
+        "maxItems": 256,
         "x-kubernetes-list-type": "atomic",
         "items": {
             "type": "object",

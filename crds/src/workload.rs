@@ -4,12 +4,14 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+mod bundle;
 mod failover;
 mod overrides;
 mod placement;
 mod preference;
 mod status;
 
+pub use bundle::{Bundle, Companion, WorkloadRef};
 pub use failover::{FailbackRules, FailoverRules, FencedBy, NEVER, OnDisconnect, SurgeWhen};
 pub use overrides::{OverriddenManifests, Override, PatchOperation, PatchOperator};
 pub use placement::{
@@ -117,7 +119,7 @@ const NAMES_NOT_ITSELF: &str = "!has(self.spec.placement) || \
     .field_path(".placement.scales"))]
 #[serde(rename_all = "camelCase")]
 pub struct FederatedWorkloadSpec {
-    /// The Kubernetes objects to create in every host, 1 to 64. They are applied in waves by their kind, and within a wave in
+    /// The Kubernetes objects to create in every host, 1 to 256. They are applied in waves by their kind, and within a wave in
     /// this order; the annotation `hanse.dev/wave` puts one into another wave. Only the replicas that a host runs, and what
     /// `overrides` says, are changed on the way.
     #[schemars(schema_with = "schema::manifests")]
@@ -139,8 +141,8 @@ pub struct FederatedWorkloadSpec {
     /// When a part of it leaves a member.
     #[serde(default, skip_serializing_if = "is_default")]
     pub failover: FailoverRules,
-    /// What becomes of the `PersistentVolumeClaim`s among the manifests. What a `StatefulSet` makes by its templates follows
-    /// its own `persistentVolumeClaimRetentionPolicy`. A host that returns after an outage never deletes a claim.
+    /// Whether `PersistentVolumeClaim`s are deleted. `Retain` also overrules the `persistentVolumeClaimRetentionPolicy` of a
+    /// `StatefulSet`. A host that returns after an outage never deletes a claim.
     #[serde(default, skip_serializing_if = "is_default")]
     pub volumes: Volumes,
     /// What becomes of an object that exists already in a host and was not made for this workload: `Never` (default) leaves
@@ -171,6 +173,10 @@ pub struct FederatedWorkloadSpec {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub health: Vec<HealthRule>,
+
+    /// Ties together the workloads of a chart that is too large for one, or spans namespaces. `kubectl hanse wrap` writes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bundle: Option<Bundle>,
 }
 
 /// When the objects of a kind are healthy, as expressions of CEL about `object`, which is such an object as its host has it.

@@ -34,7 +34,7 @@ pub use images::{ImageNumber, image_number};
 pub use measure::{Measure, Node};
 pub(crate) use quota::granted;
 pub use resources::Resources;
-pub(crate) use resources::thousandths;
+pub use resources::thousandths;
 pub use room::{HostNamespace, Room};
 
 /// The most shapes that a member reports. Of a cluster with more kinds of nodes than this, those with the fewest nodes count

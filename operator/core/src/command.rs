@@ -336,7 +336,23 @@ impl Command {
     /// The first level at which this command may be used: that of the newest part of it.
     #[must_use]
     pub fn level(&self) -> Level {
-        self.place().1
+        self.workload()
+            .map_or(Level::FIRST, |key| Level::of_name(&key.name))
+            .max(self.place().1)
+    }
+
+    /// The workload that a member's command is about.
+    fn workload(&self) -> Option<&WorkloadKey> {
+        match self {
+            Self::PutWorkload { key, .. }
+            | Self::RemoveWorkload { key, .. }
+            | Self::Try { key, .. } => Some(key),
+            Self::ConfirmRemoval { workload, .. }
+            | Self::Complete { workload, .. }
+            | Self::Fail { workload, .. }
+            | Self::Stray { workload } => Some(workload),
+            _ => None,
+        }
     }
 }
 

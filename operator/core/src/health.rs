@@ -22,11 +22,15 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
+pub use kinds::is_starting_job;
 pub use pods::{labels_of_pods, pods_say, runs_any};
 pub use rules::Rules;
 
 /// The longest message of a report, in characters; the CRD states the same bound.
 pub const MAX_MESSAGE_CHARACTERS: usize = 1_024;
+
+/// How a report ends whose host waits for a task in another host.
+pub const RUNS_ELSEWHERE: &str = "to succeed in the member that runs it";
 
 /// How one object is doing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,17 +99,17 @@ fn unsettled(object: &Value) -> Option<Health> {
     }
     let generation = number(object, "/metadata/generation")?;
     let observed = number(object, "/status/observedGeneration")?;
-    let words = "its controller has not seen the newest change";
-    (observed < generation).then(|| Health::progressing(words))
+    (observed < generation).then(|| Health::progressing(kinds::OUTDATED))
 }
 
-/// Whether what waits for `object` may go on: as [`Rules::assess`], and a Job must have succeeded.
+/// Whether later waves may begin: as [`Rules::assess`], and a Job must have succeeded and a load balancer must have an address.
 #[must_use]
 pub fn assess_awaited(object: &Value, rules: &Rules) -> Health {
     match rules.assess(object) {
         Health::Ready if text(object, "/kind") == "Job" && end(object) != Some(End::Completed) => {
             Health::progressing("has not succeeded yet")
         }
+        Health::Ready => kinds::remark(object).map_or(Health::Ready, Health::progressing),
         health => health,
     }
 }
@@ -135,7 +139,9 @@ pub fn end(object: &Value) -> Option<End> {
         ("batch/v1", "Job") => failed(),
         ("v1", "Pod") => match text(object, "/status/phase") {
             "Succeeded" => Some(End::Completed),
-            "Failed" if text(object, "/status/reason").is_empty() => failed(),
+            "Failed" if matches!(text(object, "/status/reason"), "" | "DeadlineExceeded") => {
+                failed()
+            }
             _ => None,
         },
         _ => None,
@@ -199,6 +205,12 @@ pub fn report(
         // A pod that needs it is not ready before, and without one it may never be bound. Of a Job only this tells why it does nothing.
         if !waits && is_claim(id) && object.is_some_and(is_unbound) {
             continue;
+        }
+        if let Some(remark) = object
+            .and_then(kinds::remark)
+            .filter(|_| worst.1.is_empty())
+        {
+            worst.1 = format!("{} '{}' {remark}", id.group_kind.kind, id.name);
         }
         let (phase, message) = health.phase();
         if badness(phase) > badness(worst.0) {

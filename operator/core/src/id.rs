@@ -41,9 +41,14 @@ pub enum ParseIdError {
 }
 
 fn is_dns_label(value: &str) -> bool {
+    value.len() <= 63 && is_name_part(value)
+}
+
+/// The part of a name between two dots. Kubernetes bounds only the whole name.
+fn is_name_part(value: &str) -> bool {
     let alphanumeric = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit();
     let bytes = value.as_bytes();
-    (1..=63).contains(&bytes.len())
+    !bytes.is_empty()
         && bytes.iter().all(|&c| alphanumeric(c) || c == b'-')
         && alphanumeric(bytes[0])
         && alphanumeric(bytes[bytes.len() - 1])
@@ -144,9 +149,16 @@ string_id!(
     /// A Kubernetes object's name, for example `web`. A DNS subdomain.
     ObjectName,
     "name",
-    |value| value.len() <= 253 && value.split('.').all(is_dns_label),
+    |value| value.len() <= 253 && value.split('.').all(is_name_part),
     NotADnsSubdomain
 );
+
+impl ObjectName {
+    /// Whether operators below level 3 cannot parse it.
+    pub(crate) fn is_long(&self) -> bool {
+        !self.0.split('.').all(is_dns_label)
+    }
+}
 
 macro_rules! byte_id {
     ($(#[$doc:meta])* $name:ident, $kind:literal, $bytes:literal) => {

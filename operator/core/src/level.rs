@@ -19,7 +19,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::State;
+use crate::{id::ObjectName, state::State};
 
 /// What commands a federation accepts, and by which rules it applies them. Starts at 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -96,9 +96,24 @@ impl Level {
 
     /// Members publish the kinds for which their operators lack RBAC rights.
     pub const FORBIDDEN_KINDS: Self = Self(3);
+    /// A specification may have an [edition](crate::workload::WorkloadSpec::edition).
+    pub const EDITIONS: Self = Self(3);
+    /// A workload's name may have more than 63 characters between its dots.
+    pub const LONG_NAMES: Self = Self(3);
+    /// A removal says whether its workload was deleted, and its host may still report completed tasks.
+    pub const DELETIONS: Self = Self(3);
 
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(3);
+
+    /// The first level at which a workload may have this name.
+    pub(crate) fn of_name(name: &ObjectName) -> Self {
+        if name.is_long() {
+            Self::LONG_NAMES
+        } else {
+            Self::FIRST
+        }
+    }
 
     /// For serde: the first is not written.
     #[must_use]

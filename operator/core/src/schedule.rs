@@ -22,6 +22,7 @@
 //! - `rooms`, `spare`: how much more a member can run; what is planned counts at once. `spread`: in how many domains, and how evenly.
 //! - `preemption`: what less important workloads give up for one that has room nowhere.
 //! - `surge`: while a member is silent or drained, as much as it has of a divided workload is placed elsewhere in addition.
+//! - `endpoints`: replicas stay beside the Services that they need.
 //! - `standby`: who has a workload ready without running it.
 //! - `failback`: what others took over moves back.
 //! - `hearsay`: what a plan rests on besides the ledger. `drain`: what leaves a drained member when, and what is left there.
@@ -39,6 +40,7 @@ mod condition;
 mod diagnosis;
 mod divide;
 mod drain;
+mod endpoints;
 mod explain;
 mod failback;
 mod filter;

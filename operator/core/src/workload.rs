@@ -26,15 +26,20 @@ use crate::{
 
 mod affinity;
 mod autoscale;
+mod bundle;
 mod check;
+mod cron;
 mod disruption;
 mod domicile;
+mod edition;
 mod failover;
 mod fencing;
 mod format1;
 mod grace;
+mod groups;
 mod guest;
 mod health;
+mod hooks;
 mod items;
 mod manifest;
 mod overrides;
@@ -42,8 +47,11 @@ mod parts;
 mod pod_security;
 mod pods;
 mod preference;
+mod references;
+mod retention;
 mod rules;
 mod scale;
+mod services;
 mod share;
 mod size;
 mod spread;
@@ -54,11 +62,15 @@ mod together;
 mod wave;
 
 pub use autoscale::Autoscaler;
+pub use bundle::{Bundle, Companion, MAX_COMPANIONS, WorkloadRef};
 pub use check::SpecError;
 pub(crate) use failover::FAILBACK_AFTER;
 pub use failover::{Failover, MAX_STANDBYS, OnDisconnect, SurgeWhen};
 pub use fencing::{FenceImage, FencedBy, has_same_pods, with_running_fences, without_fence};
+pub use groups::is_in_every_namespace;
+pub use guest::rename_subjects;
 pub use health::{HealthRule, MAX_HEALTH};
+pub use hooks::{RUN_ON_ANNOTATION, RunOn, STEP_ANNOTATION, Stage};
 pub use manifest::{
     GroupKind, Manifest, ManifestId, SERVER_ANNOTATIONS, SERVER_SET, VersionedKind, Versions,
 };
@@ -70,17 +82,20 @@ pub use preference::{
     Division, ImagePreference, MAX_MOVES, MAX_PREFERENCES, MAX_WEIGHT, Preference, PricePreference,
     Rebalance, Weight,
 };
+pub use references::references;
+pub use retention::{Departure, EXTERNAL_ANNOTATION};
 pub use rules::{Adopt, Conflicts, ON_IMMUTABLE_ANNOTATION, OnImmutable, VolumePolicy, Volumes};
 pub use scale::{SCALE_ANNOTATION, ScalePath, ScalePaths, has_custom_kind};
+pub use services::{ENDPOINTS_ANNOTATION, LocalService};
 pub use share::{ScaleTarget, Share};
 pub use spread::{MAX_SPREAD, Spread};
 pub(crate) use timetable::Slot;
 pub use timetable::{MAX_TIMES, ReplicasAt};
 pub use together::DIVIDE_ANNOTATION;
-pub use wave::{LAST_WAVE, STOP_ANNOTATION, Stop, WAVE_ANNOTATION};
+pub use wave::{LAST_PASSIVE_WAVE, LAST_WAVE, STOP_ANNOTATION, Stop, WAVE_ANNOTATION};
 
 /// The most manifests one workload may carry; the CRD states the same bound.
-pub const MAX_MANIFESTS: usize = 64;
+pub const MAX_MANIFESTS: usize = 256;
 
 /// The largest specification, in bytes of JSON. It must fit one command (1 MiB) with room for the envelope, and etcd
 /// refuses objects above 1.5 MiB anyway.
@@ -247,6 +262,13 @@ pub struct WorkloadSpec {
     /// When its objects are healthy, where their kinds do not say it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub health: Vec<HealthRule>,
+    /// Its ties to the other workloads of the same chart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bundle: Option<Box<Bundle>>,
+    /// The level whose placement rules apply. The author's operator sets it with an edit, so an upgrade moves nothing. It is not
+    /// part of the [digest](Self::digest).
+    #[serde(default, skip_serializing_if = "Level::is_first")]
+    pub edition: Level,
 }
 
 /// For serde: what is as usual is not written.
@@ -279,6 +301,8 @@ impl WorkloadSpec {
             priority: 0,
             preemptible: false,
             health: Vec::new(),
+            bundle: None,
+            edition: Level::FIRST,
         };
         spec.check(namespace)?;
         Ok(spec)
@@ -358,6 +382,12 @@ impl WorkloadSpec {
                 Level::CHOICES,
             ),
             (stops, Level::STOPS),
+            (
+                self.placement.named().any(ObjectName::is_long),
+                Level::LONG_NAMES,
+            ),
+            (self.bundle.is_some(), Level::EDITIONS),
+            (!self.edition.is_first(), self.edition.max(Level::EDITIONS)),
             (self.failover.standby > 0, Level::STANDBYS),
         ];
         let needed = needed.into_iter().filter(|(is_used, _)| *is_used);
@@ -378,6 +408,8 @@ impl WorkloadSpec {
         let manifests = self.manifests.iter();
         manifests
             .filter(|it| !defined.contains(&it.group_kind()))
+            // Another workload of its bundle may bring the CRD.
+            .filter(|it| self.bundle.is_none() || it.group_kind().is_built_in())
             .map(|it| VersionedKind {
                 api_version: it.api_version.clone(),
                 kind: it.kind.clone(),
@@ -393,9 +425,16 @@ impl WorkloadSpec {
         sorted.map(|it| it.to_string()).unwrap_or_default()
     }
 
-    /// SHA-256 of [`WorkloadSpec::canonical`].
+    /// SHA-256 of [`WorkloadSpec::canonical`], without the edition: users do not write that.
     #[must_use]
     pub fn digest(&self) -> Digest {
+        if !self.edition.is_first() {
+            return Self {
+                edition: Level::FIRST,
+                ..self.clone()
+            }
+            .digest();
+        }
         Digest(Sha256::digest(self.canonical()).into())
     }
 }
@@ -550,7 +589,7 @@ mod tests {
                 ],
                 "manifest Deployment 'web' must have a whole number from 0 in `spec.replicas`, not \"3\"",
             ),
-            (vec![], "`manifests` must have 1 to 64 items, not 0"),
+            (vec![], "`manifests` must have 1 to 256 items, not 0"),
             (
                 vec![json!({"kind": "Deployment"})],
                 "a manifest must have `apiVersion`, a non-empty string",

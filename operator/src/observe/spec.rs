@@ -36,6 +36,7 @@ pub(crate) fn spec_of(
         priority: spec.priority,
         preemptible: spec.preemptible,
         health: same::read("health", &spec.health)?,
+        bundle: same::read("bundle", &spec.bundle)?.pop(),
         overrides,
         suspend: spec.suspend,
         failover: failover(&spec.failover),
@@ -154,6 +155,7 @@ pub(crate) fn object_of(spec: &WorkloadSpec) -> FederatedWorkloadSpec {
         priority: spec.priority,
         preemptible: spec.preemptible,
         health: same::write(&spec.health),
+        bundle: same::write(spec.bundle.as_slice()).pop(),
     }
 }
 

@@ -175,8 +175,7 @@ impl Observer<'_> {
         Next::Retry
     }
 
-    /// The workload of an object. The API server has checked the names; an object whose name the ledger does not allow
-    /// is not federated.
+    /// The workload of an object. The ledger takes every name that an API server does.
     fn workload_key(&self, (namespace, name): &ObjectKey) -> Option<WorkloadKey> {
         Some(WorkloadKey {
             owner: self.cluster.owner.clone(),
@@ -209,7 +208,9 @@ impl Observer<'_> {
         slice: &Slice,
     ) -> Written {
         let (owned, level) = (slice.workload(key), slice.federation.level);
-        let before = owned.map(|owned| &*owned.spec);
+        let before = owned
+            .filter(|owned| !owned.removed)
+            .map(|owned| &*owned.spec);
         let definitions = self.definitions;
         let spec = definitions.spec_of(&object.spec, &key.namespace, before, level);
         let mut written = Written::read(object, &slice.federation.id, spec);
@@ -217,7 +218,8 @@ impl Observer<'_> {
             // What this cluster's definitions add to a copy that nobody has edited is no edit.
             let synced = newest(written.synced, memory.synced).map(|synced| synced.digest);
             let plain = spec_of(&object.spec, &key.namespace).ok();
-            if let Some(plain) = plain.filter(|plain| synced == Some(plain.digest())) {
+            if let Some(mut plain) = plain.filter(|plain| synced == Some(plain.digest())) {
+                plain.choose_edition(before, level);
                 written.spec = Ok(plain);
             }
         }

@@ -69,6 +69,63 @@ spec:
                 - IfUnchanged
                 - Always
                 type: string
+              bundle:
+                description: Ties together the workloads of a chart that is too large for one, or spans namespaces. `kubectl hanse wrap` writes it.
+                properties:
+                  companions:
+                    description: 'In the main workload: its companions, at most 32. An entry counts only if that workload names this one in `main`.'
+                    items:
+                      description: One companion of a main workload.
+                      properties:
+                        awaited:
+                          description: Whether a host applies waves above 40 of the main workload only when the companion is ready there.
+                          type: boolean
+                        workload:
+                          description: The companion.
+                          properties:
+                            name:
+                              description: The name of the workload.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            namespace:
+                              description: The namespace of the workload. Defaults to the namespace of this workload.
+                              maxLength: 63
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
+                      required:
+                      - workload
+                      type: object
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  main:
+                    description: 'In a companion: the main workload.'
+                    properties:
+                      name:
+                        description: The name of the workload.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      namespace:
+                        description: The namespace of the workload. Defaults to the namespace of this workload.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  revision:
+                    description: The version of the chart's output. Hosts roll it out once all awaited companions have the same revision.
+                    maxLength: 64
+                    minLength: 1
+                    type: string
+                required:
+                - revision
+                type: object
               conflicts:
                 description: 'What becomes of a field that another field manager has set to another value in a host: `Refuse` (default) leaves it alone and names the field and its manager, `Force` takes it over. What somebody set there with kubectl is corrected in any case.'
                 enum:
@@ -182,7 +239,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               manifests:
-                description: The Kubernetes objects to create in every host, 1 to 64. They are applied in waves by their kind, and within a wave in this order; the annotation `hanse.dev/wave` puts one into another wave. Only the replicas that a host runs, and what `overrides` says, are changed on the way.
+                description: The Kubernetes objects to create in every host, 1 to 256. They are applied in waves by their kind, and within a wave in this order; the annotation `hanse.dev/wave` puts one into another wave. Only the replicas that a host runs, and what `overrides` says, are changed on the way.
                 items:
                   description: A Kubernetes object with `apiVersion`, `kind` and `metadata.name`. Its namespace is that of the workload and must be absent or the same.
                   type: object
@@ -193,7 +250,7 @@ spec:
                     rule: has(self.metadata) && has(self.metadata.name) && size(self.metadata.name) > 0
                   - message: 'must not be an object of group ''hanse.dev'': a workload cannot change the federation'
                     rule: '!self.apiVersion.startsWith(''hanse.dev/'')'
-                maxItems: 64
+                maxItems: 256
                 minItems: 1
                 type: array
                 x-kubernetes-list-type: atomic
@@ -797,7 +854,7 @@ spec:
                     type: string
                 type: object
               volumes:
-                description: What becomes of the `PersistentVolumeClaim`s among the manifests. What a `StatefulSet` makes by its templates follows its own `persistentVolumeClaimRetentionPolicy`. A host that returns after an outage never deletes a claim.
+                description: Whether `PersistentVolumeClaim`s are deleted. `Retain` also overrules the `persistentVolumeClaimRetentionPolicy` of a `StatefulSet`. A host that returns after an outage never deletes a claim.
                 properties:
                   onDelete:
                     default: Delete

@@ -148,7 +148,8 @@ impl Resources {
 ///
 /// The grammar is that of `k8s.io/apimachinery/pkg/api/resource`. Read here because a crate that reads it needs the types of one
 /// version of Kubernetes, and answers in floats.
-pub(crate) fn thousandths(text: &str) -> Option<u64> {
+#[must_use]
+pub fn thousandths(text: &str) -> Option<u64> {
     let end = text.find(|it: char| !(it.is_ascii_digit() || it == '.'));
     let (number, suffix) = text.split_at(end.unwrap_or(text.len()));
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));

@@ -1,5 +1,7 @@
 //! Reading the status of an object.
 
+use std::borrow::Cow;
+
 use serde_json::Value;
 
 /// A text; empty if there is none.
@@ -33,4 +35,19 @@ pub(super) fn condition<'a>(object: &'a Value, name: &str) -> Option<(&'a str, &
 /// Whether the condition of this type is true.
 pub(super) fn holds(object: &Value, name: &str) -> bool {
     condition(object, name).is_some_and(|(status, ..)| status == "True")
+}
+
+/// The object without the conditions that are about an older generation of it.
+pub(super) fn with_current_conditions(object: &Value) -> Cow<'_, Value> {
+    let generation = number(object, "/metadata/generation").unwrap_or(0);
+    let is_outdated = |condition: &Value| {
+        number(condition, "/observedGeneration").is_some_and(|it| (1..generation).contains(&it))
+    };
+    let mut object = Cow::Borrowed(object);
+    if items(&object, "/status/conditions").any(is_outdated)
+        && let Some(conditions) = object.to_mut()["status"]["conditions"].as_array_mut()
+    {
+        conditions.retain(|it| !is_outdated(it));
+    }
+    object
 }

@@ -4,10 +4,11 @@ use serde_json::Value;
 
 use super::{
     Health,
-    fields::{condition, holds, items, number, text},
+    fields::{condition, holds, items, number, text, with_current_conditions},
 };
 use crate::workload::{GroupKind, Stop};
 
+pub(super) const OUTDATED: &str = "its controller has not seen the newest change";
 const UNSEEN: &str = "its controller has not seen it yet";
 
 /// By the rule of its kind. Its controller has seen its newest generation.
@@ -19,11 +20,11 @@ pub(super) fn assess(object: &Value) -> Health {
         ("apps", "ReplicaSet") | ("", "ReplicationController") => replica_set(object),
         ("apps", "DaemonSet") => daemon_set(object),
         ("batch", "Job") => job(object),
-        ("batch", "CronJob") => Health::Ready,
+        // The pods behind a Service or a budget speak for themselves.
+        ("batch", "CronJob") | ("", "Service") | ("policy", "PodDisruptionBudget") => Health::Ready,
+        ("keda.sh", _) if is_paused(object) => Health::Ready,
         ("", "Pod") => pod(object),
         ("", "PersistentVolumeClaim") => claim(object),
-        ("", "Service") => service(object),
-        ("policy", "PodDisruptionBudget") => disruption_budget(object),
         ("autoscaling", "HorizontalPodAutoscaler") => autoscaler(object),
         ("apiextensions.k8s.io", "CustomResourceDefinition") => definition(object),
         ("apiregistration.k8s.io", "APIService") => api_service(object),
@@ -193,6 +194,15 @@ fn daemon_set(object: &Value) -> Health {
     })
 }
 
+/// Whether it is a Job that should run, and has no ready pod.
+#[must_use]
+pub fn is_starting_job(object: &Value) -> bool {
+    object["kind"] == "Job"
+        && runs(object)
+        && !holds(object, "Suspended")
+        && number(object, "/status/ready").unwrap_or(0) == 0
+}
+
 /// Whether it is a Job that has pods, of which none is ready yet.
 pub(super) fn is_waiting_job(object: &Value) -> bool {
     let of = |field| object["status"][field].as_u64().unwrap_or(0);
@@ -246,6 +256,7 @@ fn failed_words(pod: &Value) -> String {
 pub(super) fn unscheduled_words(pod: &Value) -> Option<String> {
     match condition(pod, "PodScheduled") {
         Some(("False", "Unschedulable", message)) => Some(format!("has no node: {message}")),
+        Some(("False", "SchedulingGated", _)) => Some("waits at a scheduling gate".to_owned()),
         _ => None,
     }
 }
@@ -285,22 +296,20 @@ fn claim(object: &Value) -> Health {
     }
 }
 
-fn service(object: &Value) -> Health {
-    let waits = text(object, "/spec/type") == "LoadBalancer"
+/// A lack that does not keep an application from serving: on bare metal a load balancer never gets an address.
+pub(super) fn remark(object: &Value) -> Option<&'static str> {
+    let lacks_address = object["kind"] == "Service"
+        && text(object, "/spec/type") == "LoadBalancer"
         && items(object, "/status/loadBalancer/ingress")
             .next()
             .is_none();
-    Health::ready_if(!waits, || {
-        "has no address from its load balancer yet".into()
-    })
+    lacks_address.then_some("has no address from its load balancer yet")
 }
 
-fn disruption_budget(object: &Value) -> Health {
-    let of = |field: &str| number(object, &format!("/status/{field}")).unwrap_or(0);
-    let (healthy, wanted) = (of("currentHealthy"), of("desiredHealthy"));
-    Health::ready_if(is_seen(object) && healthy >= wanted, || {
-        format!("{healthy} of the {wanted} pods that it protects are healthy")
-    })
+fn is_paused(scaler: &Value) -> bool {
+    let annotations = &scaler["metadata"]["annotations"];
+    annotations["autoscaling.keda.sh/paused-replicas"].is_string()
+        || annotations["autoscaling.keda.sh/paused"] == "true"
 }
 
 /// An autoscaler without metrics still keeps its limits, so only one that cannot scale at all is not ready.
@@ -331,6 +340,16 @@ fn api_service(object: &Value) -> Health {
 
 /// Kinds that are not in the table: their own conditions, where they have the usual ones.
 fn generic(object: &Value) -> Health {
+    let current = with_current_conditions(object);
+    if condition(object, "Ready").is_some() && condition(&current, "Ready").is_none() {
+        return Health::progressing(OUTDATED);
+    }
+    // An outdated failure is no success.
+    let is_troubled = |object: &Value| holds(object, "Stalled") || holds(object, "Reconciling");
+    if is_troubled(object) && !is_troubled(&current) && condition(&current, "Ready").is_none() {
+        return Health::progressing(OUTDATED);
+    }
+    let object = &*current;
     if let Some(("True", reason, message)) = condition(object, "Stalled") {
         return Health::failed(format!("is stalled ({reason}): {message}"));
     }

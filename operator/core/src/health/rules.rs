@@ -1,8 +1,10 @@
 //! The rules by which a workload's author judges its objects.
 
+use std::borrow::Cow;
+
 use serde_json::Value;
 
-use super::{Health, assess, bounded, unsettled};
+use super::{Health, assess, bounded, fields::with_current_conditions, kinds::OUTDATED, unsettled};
 use crate::{
     expression::{Expression, Subject},
     workload::{GroupKind, HealthRule, ManifestId},
@@ -56,7 +58,16 @@ impl Rules {
         };
         let decides_alone = is_custom && unsettled(object).is_none();
         if by_kind == Health::Ready || decides_alone {
-            rule.assess(object)
+            // Without its outdated conditions an object may meet a rule such as `all(…)` vacuously, so it has to meet both.
+            match (rule.assess(object), with_current_conditions(object)) {
+                (Health::Ready, Cow::Owned(current)) => rule.assess(&current),
+                (Health::Failed { .. }, Cow::Owned(current))
+                    if !matches!(rule.assess(&current), Health::Failed { .. }) =>
+                {
+                    Health::progressing(OUTDATED)
+                }
+                (health, _) => health,
+            }
         } else {
             by_kind
         }

@@ -283,24 +283,14 @@ fn what_runs_nothing_is_ready_by_its_own_conditions() {
             json!({"phase": "Lost"}),
             "FAILED has lost its volume",
         ),
-        (
-            "v1/Service",
-            balancer(),
-            none(),
-            "has no address from its load balancer yet",
-        ),
+        ("v1/Service", balancer(), none(), "ready"),
         (
             "v1/Service",
             balancer(),
             json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}),
             "ready",
         ),
-        (
-            "policy/v1/PodDisruptionBudget",
-            none(),
-            budget(1),
-            "1 of the 2 pods that it protects are healthy",
-        ),
+        ("policy/v1/PodDisruptionBudget", none(), budget(1), "ready"),
         ("policy/v1/PodDisruptionBudget", none(), budget(2), "ready"),
         (
             "autoscaling/v2/HorizontalPodAutoscaler",
@@ -579,4 +569,23 @@ fn a_rollout_goes_on_while_replicas_are_of_an_older_version() {
     assert!(rolls_out("StatefulSet", three(), revisions("b")));
     assert!(!rolls_out("StatefulSet", three(), revisions("a")));
     assert!(!rolls_out("ReplicaSet", three(), updated(0)));
+}
+
+#[test]
+fn a_condition_of_an_older_generation_does_not_count() {
+    let at = |observed: u32| {
+        json!({"apiVersion": "tls.example/v1", "kind": "Cert", "metadata": {"generation": 2},
+"status": {"conditions": [{"type": "Ready", "status": "True", "observedGeneration": observed}]}})
+    };
+    let rule = json!({"kind": "Cert", "ready": "object.status.conditions.exists(it, it.status == 'True')"});
+    for rules in [
+        Rules::default(),
+        Rules::of(&[serde_json::from_value(rule).unwrap()]),
+    ] {
+        assert!(matches!(
+            assess_awaited(&at(1), &rules),
+            Health::Progressing { .. }
+        ));
+        assert_eq!(assess_awaited(&at(2), &rules), Health::Ready);
+    }
 }

@@ -26,6 +26,8 @@ const MAX_CIRCLE: usize = 64;
 pub(super) struct Affinity<'a> {
     state: &'a State,
     key: &'a WorkloadKey,
+    /// The main workload of its bundle, if it is a companion.
+    main: Option<WorkloadKey>,
     /// It runs where these do.
     beside: Vec<&'a ObjectName>,
     /// It begins nowhere where one of these runs, and leaves where one does for which it gives way.
@@ -35,8 +37,9 @@ pub(super) struct Affinity<'a> {
 impl<'a> Affinity<'a> {
     /// `None` if the workload depends on no other.
     pub(super) fn of(state: &'a State, key: &'a WorkloadKey) -> Option<Self> {
-        let rules = &state.workloads.get(key)?.spec.placement;
-        if !rules.has_affinity() {
+        let spec = &state.workloads.get(key)?.spec;
+        let (rules, main) = (&spec.placement, spec.main_workload(key));
+        if !rules.has_affinity() && main.is_none() {
             return None;
         }
         let (own, neighbours) = (&key.name, Neighbours { state, key });
@@ -45,6 +48,7 @@ impl<'a> Affinity<'a> {
         let mut affinity = Self {
             state,
             key,
+            main,
             beside: rules
                 .together
                 .iter()
@@ -72,6 +76,17 @@ impl<'a> Affinity<'a> {
         let placements = &self.state.placements;
         let is_placed = placements.get(self.key, member).is_some();
         let runs = |name| placements.get(&neighbour(self.key, name), member).is_some();
+        if let Some(main) = &self.main
+            && placements.get(main, member).is_none()
+            && self.state.prepared.get(main, member).is_none()
+            && (!is_placed || placements.has(main))
+        {
+            let message = format!(
+                "its main workload '{}/{}' does not run there",
+                main.namespace, main.name
+            );
+            return Some(Exclusion::new(NOT_TOGETHER, &message));
+        }
         let mut apart = self.apart.iter();
         if let Some((name, _)) = apart.find(|(name, leaves)| (*leaves || !is_placed) && runs(name))
         {
@@ -99,7 +114,11 @@ fn neighbour(key: &WorkloadKey, name: &ObjectName) -> WorkloadKey {
 pub(super) fn leading(state: &State, key: &WorkloadKey) -> BTreeSet<WorkloadKey> {
     let names = Neighbours { state, key }.reached_by(&key.name);
     let names = names.into_iter().map(|name| neighbour(key, name));
-    names.chain([key.clone()]).collect()
+    let main = state
+        .workloads
+        .get(key)
+        .and_then(|it| it.spec.main_workload(key));
+    names.chain(main).chain([key.clone()]).collect()
 }
 
 /// The workloads of one namespace, and whom they name.
@@ -162,7 +181,8 @@ impl Followers {
         let named = workload
             .into_iter()
             .flat_map(|it| it.spec.placement.named());
-        let names: BTreeSet<_> = named.map(|name| neighbour(key, name)).collect();
+        let main = workload.and_then(|it| it.spec.main_workload(key));
+        let names: BTreeSet<_> = named.map(|name| neighbour(key, name)).chain(main).collect();
         for name in &names {
             let followers = self.named.entry(name.clone()).or_default();
             followers.insert(key.clone());

@@ -10,6 +10,7 @@ use super::{
     affinity::{Affinity, NOT_TOGETHER},
     candidates::{Candidates, Subjects},
     diagnosis::{Exclusion, Exclusions, Findings},
+    endpoints::Endpoints,
     filter::{self, Part, Question},
     hearsay::Heard,
     observations::{self, About, Observations},
@@ -33,6 +34,8 @@ pub(super) struct Case<'a> {
     pub(super) counts: Share,
     /// The objects whose replicas stay together in one member.
     together: BTreeSet<ManifestId>,
+    /// The Services of which each host needs an endpoint.
+    pub(super) endpoints: Endpoints,
     /// What is placed now.
     pub(super) placed: Rows<Arc<Placement>>,
     pub(super) candidates: &'a Candidates,
@@ -77,13 +80,18 @@ impl<'a> Case<'a> {
         };
         let counts = workload.spec.counts_with(observations.wanted(key));
         let ahead = workload.ahead(&counts);
-        let least = pods.least(workload.spec.placement.mode, &ahead);
+        let endpoints = Endpoints::of(&workload.spec, &counts);
+        let least = match endpoints.smallest_share() {
+            Some(share) => vec![pods.added(None, &share)],
+            None => pods.least(workload.spec.placement.mode, &ahead),
+        };
         let mut case = Self {
             state,
             key,
             workload,
             counts,
             together: workload.spec.kept_together(),
+            endpoints,
             placed: state.placements.rows(key),
             candidates,
             eligible: Vec::new(),
@@ -264,7 +272,7 @@ impl<'a> Case<'a> {
     }
 
     /// Whether a member cannot run all of it.
-    fn is_narrow(&self, name: &MemberName) -> bool {
+    pub(super) fn is_narrow(&self, name: &MemberName) -> bool {
         let room = self.room(name);
         room.is_some_and(|room| !rooms::holds(&room, &self.pods.added(None, &self.counts)))
     }
@@ -327,6 +335,7 @@ impl<'a> Case<'a> {
             || !self.workload.avoided.is_empty()
             || self.workload.rebalances()
             || self.workload.spec.placement.has_affinity()
+            || self.workload.spec.bundle.is_some()
             || self.workload.spec.failover.standby > 0
             || self.workload.spec.placement.mode == Mode::Duplicated
     }

@@ -107,6 +107,9 @@ pub struct Diagnosis {
     pub own: Option<Findings>,
     /// Why it is not (wholly) placed; `None` when it is.
     pub unplaced: Option<String>,
+    /// A Service without an endpoint in one of its hosts, in words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_endpoint: Option<String>,
     /// How many replicas its timetable asks for, instead of `placement.replicas`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wanted: Option<u32>,

@@ -63,7 +63,7 @@ impl Needs {
                 BTreeSet::new()
             },
             broken_pod_security: workload.spec.broken_pod_security(),
-            level: workload.spec.level(),
+            level: workload.spec.level().max(Level::of_name(&key.name)),
         }
     }
 }

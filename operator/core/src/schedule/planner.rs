@@ -192,7 +192,10 @@ impl Planner {
             }
         }
         due.extend(state.removals.changed_since(&before.removals).cloned());
-        due.extend(state.prepared.changed_since(&before.prepared).cloned());
+        for key in state.prepared.changed_since(&before.prepared) {
+            due.insert(key.clone());
+            due.extend(self.followers.of(key));
+        }
         for key in changed_keys(&before.workloads, &state.workloads) {
             for (host, _) in state.placements.of(key) {
                 self.rooms.sync(state, key, host);

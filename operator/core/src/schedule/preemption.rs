@@ -80,7 +80,10 @@ fn may_go(workload: &Workload) -> bool {
 /// Whether single replicas may be taken away, because each is like the others.
 fn may_shrink(workload: &Workload) -> bool {
     let spec = &workload.spec;
-    spec.kept_together().is_empty() && spec.parts().is_empty() && workload.may_surge()
+    spec.kept_together().is_empty()
+        && spec.parts().is_empty()
+        && (!spec.has_edition() || spec.local_services().is_empty())
+        && workload.may_surge()
 }
 
 /// Pods that could go.

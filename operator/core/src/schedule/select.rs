@@ -3,12 +3,15 @@
 //! Each function returns what it wishes of the members it has an opinion on, and why the workload is not wholly placed,
 //! if it is not. A member without a wish keeps what it has.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use super::{
     case::Case,
     divide::divide,
-    failback,
+    endpoints, failback,
     missing::{self, keep, no_room, why_missing},
     parts::Parts,
     spare::Spare,
@@ -92,6 +95,7 @@ fn by_size<'a>(case: &'a Case<'_>, zones: &[Zones]) -> Vec<(&'a ScaleTarget, u32
     if !zones.is_empty() {
         objects.sort_by_key(|(_, total)| Reverse(*total));
     }
+    objects.sort_by_key(|(target, _)| case.endpoints.order(target));
     objects
 }
 
@@ -109,7 +113,8 @@ pub(super) fn shares(
     let limit = |name: &MemberName| case.limit(name);
     for (target, total) in by_size(case, zones) {
         let had = |name: &MemberName| held.get(name).map_or(0, |share| share.of(target));
-        let open = spread::beside(hosts, zones, &shares);
+        let open = hosts_by_endpoints(case, target, hosts, held, &shares)
+            .or_else(|| spread::beside(hosts, zones, &shares));
         let limit = |name: &MemberName| match &open {
             Some(open) if !open.contains(name) => 0,
             _ => limit(name),
@@ -129,7 +134,12 @@ pub(super) fn shares(
             most.min(limit(name))
         };
         let mut divided = case.divide((target, total), hosts, &current, most, zones);
-        // What fits nowhere else stays where it is, ready or not.
+        if case.endpoints.is_backend(target) && !case.is_together(target) {
+            let mut required = hosts_of_clients(case, held, &shares);
+            required.retain(|name| most(name) > 0);
+            endpoints::cover(&mut divided, &required);
+        }
+        // Replicas that fit nowhere else stay where they are, ready or not.
         let mut missing = divided
             .values()
             .fold(total, |left, part| left.saturating_sub(*part));
@@ -154,6 +164,75 @@ pub(super) fn shares(
     divide_limits(case, hosts, held, &mut shares);
     give_tasks(case, held, &mut shares);
     shares
+}
+
+/// The hosts to which the workload's Services limit `target`; `None` for all. `shares` has the objects that are divided already.
+fn hosts_by_endpoints(
+    case: &Case<'_>,
+    target: &ScaleTarget,
+    hosts: &[MemberName],
+    held: &BTreeMap<MemberName, Share>,
+    shares: &BTreeMap<MemberName, Share>,
+) -> Option<BTreeSet<MemberName>> {
+    let anchor = case.endpoints.anchor()?;
+    let holders = hosts_of(target, held);
+    let is_running = hosts
+        .iter()
+        .any(|name| holders.contains(name) && case.limit(name) > 0);
+    // A StatefulSet never leaves its volumes for the sake of a Service.
+    if is_running && case.is_together(target) {
+        return None;
+    }
+    if target != anchor {
+        return Some(hosts_of(anchor, shares));
+    }
+    if is_running || !(case.is_together(target) || case.counts.of(target) == 1) {
+        return None;
+    }
+    // One host will run everything: the host of the volumes, or else a host with room for all replicas.
+    let clients = hosts_of_clients(case, held, shares);
+    let usable = hosts.iter().filter(|name| case.limit(name) > 0);
+    let beside_volumes: BTreeSet<_> = usable
+        .clone()
+        .filter(|name| clients.contains(*name))
+        .cloned()
+        .collect();
+    let roomy = usable
+        .filter(|name| !case.is_narrow(name))
+        .cloned()
+        .collect();
+    [beside_volumes, roomy]
+        .into_iter()
+        .find(|hosts| !hosts.is_empty())
+}
+
+/// The hosts that need an endpoint of each Service: the hosts of the anchor, and of objects that are not divided.
+fn hosts_of_clients(
+    case: &Case<'_>,
+    held: &BTreeMap<MemberName, Share>,
+    shares: &BTreeMap<MemberName, Share>,
+) -> BTreeSet<MemberName> {
+    let undivided = case
+        .counts
+        .iter()
+        .filter(|(target, _)| case.is_together(target));
+    let of_anchor = case
+        .endpoints
+        .anchor()
+        .into_iter()
+        .flat_map(|anchor| hosts_of(anchor, shares));
+    undivided
+        .flat_map(|(target, _)| hosts_of(target, held))
+        .chain(of_anchor)
+        .collect()
+}
+
+fn hosts_of(target: &ScaleTarget, shares: &BTreeMap<MemberName, Share>) -> BTreeSet<MemberName> {
+    shares
+        .iter()
+        .filter(|(_, share)| share.of(target) > 0)
+        .map(|(name, _)| name.clone())
+        .collect()
 }
 
 /// Gives each object that runs and cannot be divided to one of the hosts: the one that has it, or else the first that is there. Of the

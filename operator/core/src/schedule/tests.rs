@@ -30,6 +30,7 @@ mod affinity;
 mod awaited;
 mod capacity;
 mod drain;
+mod endpoints;
 mod exhaustive;
 mod failback;
 mod fleets;

@@ -121,7 +121,9 @@ fn failed(workload: &Workload, member: &MemberName) -> BTreeMap<ManifestId, Fail
 
 /// Whether the end of a task in these members is its end for `member`.
 fn concerns(workload: &Workload, member: &MemberName, ended_in: &BTreeSet<MemberName>) -> bool {
-    workload.spec.placement.mode != Mode::Duplicated || ended_in.contains(member)
+    workload.spec.placement.mode != Mode::Duplicated
+        || ended_in.contains(member)
+        || ended_in.is_empty()
 }
 
 pub(super) fn workload(

@@ -4,6 +4,7 @@ use super::{Member, Rejection, State, room::check_bytes};
 use crate::{
     command::{Command, SignedCommand},
     id::MemberName,
+    level::Level,
 };
 
 impl State {
@@ -66,7 +67,9 @@ impl State {
                 "members of the owner that founded it",
             ),
             Command::Complete { workload, .. } | Command::Fail { workload, .. } => Permission::of(
-                self.placements.get(workload, name).is_some(),
+                self.placements.get(workload, name).is_some()
+// A task may end just before its workload moves.
+|| (self.level >= Level::DELETIONS && self.removals.get(workload, name).is_some_and(|it| !it.idle) && !self.owes_another(workload, name)),
                 format!("the end of objects of workload '{workload}'"),
                 "its hosts",
             ),

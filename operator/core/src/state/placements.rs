@@ -250,6 +250,8 @@ impl State {
                 .map_or(Generation(0), |row| row.born),
             keep,
             stops: self.is_single(workload),
+            deleted: self.level >= Level::DELETIONS
+                && self.workloads.get(workload).is_some_and(|it| it.removed),
             idle,
             moves: self.level >= Level::MOVES
                 && self.is_single(workload)

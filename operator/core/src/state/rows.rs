@@ -229,7 +229,7 @@ pub struct Workload {
 pub struct Completion {
     /// The digest of the manifest it was applied from. Another manifest is another task.
     pub manifest: Digest,
-    /// The members that reported it.
+    /// The members that reported it; none if it is a hook that was skipped.
     pub members: BTreeSet<MemberName>,
 }
 
@@ -314,6 +314,7 @@ impl TryFrom<StoredWorkload> for Workload {
 /// A placement that was taken away, until its host confirms that its objects are gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[allow(clippy::struct_excessive_bools, reason = "the stored format")]
 pub struct Removal {
     /// The index of the entry that took it away.
     pub epoch: Epoch,
@@ -332,6 +333,9 @@ pub struct Removal {
     /// Whether it goes on as a `Single`, so that nothing of it may run there. From [`Level::MOVES`] on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub moves: bool,
+    /// Whether the workload was deleted. From [`Level::DELETIONS`] on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub deleted: bool,
 }
 
 /// What a host keeps when it removes a placement.

@@ -19,6 +19,7 @@ use crate::{
 
 mod checkpoints;
 mod commands;
+mod editions;
 mod fingerprints;
 mod history;
 mod hostile;

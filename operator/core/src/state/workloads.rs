@@ -9,11 +9,11 @@ use super::{Completion, FailedTask, Keep, Rejection, State, Workload};
 use crate::{
     command::{Failure, PlacementChange, SignedCommand},
     health::bounded,
-    id::{Digest, Generation, MemberName, WorkloadKey},
+    id::{Digest, Generation, MemberName, ObjectName, WorkloadKey},
     level::Level,
     reason::Reason,
     shared,
-    workload::{ManifestId, Mode, Rebalance, ScaleTarget, Share, WorkloadSpec},
+    workload::{ManifestId, Mode, Rebalance, RunOn, ScaleTarget, Share, WorkloadSpec},
 };
 
 impl State {
@@ -26,6 +26,9 @@ impl State {
         base: Generation,
         spec: WorkloadSpec,
     ) -> Result<u64, Rejection> {
+        spec.check_edition()
+            .map_err(|reason| Rejection::Invalid { reason })?;
+        self.check_long_names(&key, &spec)?;
         spec.check(&key.namespace)
             .map_err(|error| Rejection::Invalid {
                 reason: error.to_string(),
@@ -50,16 +53,18 @@ impl State {
         let becomes_single = existing.is_some_and(|row| {
             row.spec.placement.mode != Mode::Single && spec.placement.mode == Mode::Single
         });
-        let mut completed = existing.map(|row| row.completed.clone());
-        if let Some(completed) = &mut completed {
-            completed.retain(|id, completion| is_manifest(&spec, id, &completion.manifest));
-        }
+        let completed = completions_after_edit(existing, &spec);
+        let listed = spec.companions(&key);
+        let mut dropped = existing
+            .map(|row| row.spec.companions(&key))
+            .unwrap_or_default();
+        dropped.retain(|companion| !listed.contains(companion));
         let mut failed = existing.map(|row| row.failed.clone());
         if let Some(failed) = &mut failed {
             failed.retain(|id, task| is_manifest(&spec, id, &task.failure.manifest));
         }
         let workload = Workload {
-            completed: completed.unwrap_or_default(),
+            completed,
             failed: failed.unwrap_or_default(),
             proof: shared::command(signed.clone()),
             longest_grace: longest_grace.max(spec.grace_seconds()),
@@ -74,8 +79,54 @@ impl State {
         if becomes_single {
             self.take_all_away(index, &key);
         }
+        self.remove_companions(index, &key, &dropped, false)?;
         self.workloads.insert(key, workload);
         Ok(index)
+    }
+
+    /// Refuses a long name while a member of its owner could not parse its slice with it.
+    fn check_long_names(&self, key: &WorkloadKey, spec: &WorkloadSpec) -> Result<(), Rejection> {
+        if !spec
+            .placement
+            .named()
+            .chain([&key.name])
+            .any(ObjectName::is_long)
+        {
+            return Ok(());
+        }
+        let members = self
+            .members
+            .values()
+            .filter(|it| it.owner == key.owner && !it.lease.is_revoked());
+        match members.map(|it| it.level).min() {
+            Some(level) if level < Level::LONG_NAMES => Err(Rejection::AboveLevel {
+                needs: Level::LONG_NAMES,
+                level,
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Removes each of `companions` that names `main` in turn.
+    fn remove_companions(
+        &mut self,
+        index: u64,
+        main: &WorkloadKey,
+        companions: &[WorkloadKey],
+        orphan: bool,
+    ) -> Result<(), Rejection> {
+        for key in companions {
+            if self
+                .workloads
+                .get(key)
+                .and_then(|row| row.spec.main_workload(key))
+                .as_ref()
+                == Some(main)
+            {
+                self.remove_workload(index, key, Generation(0), orphan)?;
+            }
+        }
+        Ok(())
     }
 
     /// Remembers that these objects have completed. What is no manifest any more is ignored.
@@ -178,6 +229,7 @@ impl State {
         } else {
             workload.spec.volumes.on_delete.into()
         };
+        let companions = workload.spec.companions(key);
         let hosts = self.hosts(key);
         self.placements.remove_all_of(key);
         self.prepared.remove_all_of(key);
@@ -185,7 +237,7 @@ impl State {
             self.require_removal(index, host, key, keep);
         }
         self.drop_if_removed(key);
-        Ok(())
+        self.remove_companions(index, key, &companions, orphan)
     }
 }
 
@@ -200,6 +252,45 @@ impl Workload {
         });
         task.members.insert(member.clone());
     }
+}
+
+/// The tasks of `spec` that need not run: unchanged tasks that have completed, and hooks for another occasion.
+fn completions_after_edit(
+    existing: Option<&Workload>,
+    spec: &WorkloadSpec,
+) -> BTreeMap<ManifestId, Completion> {
+    let mut completed = existing
+        .map(|row| row.completed.clone())
+        .unwrap_or_default();
+    for hook in spec
+        .manifests
+        .iter()
+        .filter(|it| spec.has_edition() && it.can_complete())
+    {
+        let id = hook.id();
+        let is_skipped = match (hook.run_on(), existing) {
+            (Some(RunOn::Upgrade), None) => true,
+            (Some(RunOn::Install), Some(row)) => {
+                row.completed.contains_key(&id) || row.spec.manifests.iter().all(|it| it.id() != id)
+            }
+            _ => false,
+        };
+        if is_skipped {
+            let members = completed
+                .remove(&id)
+                .map(|it| it.members)
+                .unwrap_or_default();
+            completed.insert(
+                id,
+                Completion {
+                    manifest: hook.digest(),
+                    members,
+                },
+            );
+        }
+    }
+    completed.retain(|id, completion| is_manifest(spec, id, &completion.manifest));
+    completed
 }
 
 /// Whether this is one of the manifests, unchanged.

@@ -1,9 +1,12 @@
 //! Autoscalers among the objects of a workload: their limits are divided over the hosts like replicas.
 
-use super::{Manifest, ManifestId, Mode, SpecError, WorkloadSpec};
+use super::{GroupKind, Manifest, ManifestId, Mode, SpecError, WorkloadSpec};
 use crate::json::Json;
 
-/// A `HorizontalPodAutoscaler` and the object of the same workload that it scales.
+/// The default of `maxReplicaCount` in KEDA.
+const KEDA_MAX: u32 = 100;
+
+/// A `HorizontalPodAutoscaler` or a `ScaledObject` of KEDA, and the object of the same workload that it scales.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Autoscaler {
     /// The autoscaler.
@@ -33,7 +36,9 @@ impl WorkloadSpec {
 
     /// An autoscaler decides the replicas alone, within limits that the mode allows.
     pub(super) fn check_autoscaled(&self, manifest: &Manifest) -> Result<(), SpecError> {
-        let Some(autoscaler) = self.autoscaler_of(&manifest.id()) else {
+        // Level 2 accepted any count beside a `ScaledObject`.
+        let autoscaler = self.autoscaler_of(&manifest.id());
+        let Some(autoscaler) = autoscaler.filter(|it| !it.id.group_kind.is_keda_scaler()) else {
             return Ok(());
         };
         let rules = &self.placement;
@@ -57,31 +62,59 @@ impl WorkloadSpec {
         Ok(())
     }
 
-    fn autoscaler(&self, manifest: &Manifest) -> Option<Autoscaler> {
-        let id = manifest.id();
-        let of = &id.group_kind;
-        if (of.group.as_str(), of.kind.as_str()) != ("autoscaling", "HorizontalPodAutoscaler") {
-            return None;
-        }
-        let object = manifest.object();
-        let text = |pointer: &str| object.pointer(pointer).and_then(Json::as_str);
-        let number = |pointer: &str| {
-            let found = object.pointer(pointer).and_then(Json::as_u64);
-            found.and_then(|found| u32::try_from(found).ok())
-        };
-        let (kind, name) = (
-            text("/spec/scaleTargetRef/kind")?,
-            text("/spec/scaleTargetRef/name")?,
-        );
+    /// The object of this workload that `autoscaler` scales; `None` if it is no autoscaler.
+    #[must_use]
+    pub fn scale_target(&self, autoscaler: &Manifest) -> Option<ManifestId> {
+        let reference = autoscaler.object().pointer("/spec/scaleTargetRef")?;
+        let of = autoscaler.group_kind();
+        of.limit_fields()?;
+        let kind = reference["kind"]
+            .as_str()
+            .or_else(|| of.is_keda_scaler().then_some("Deployment"))?;
+        let name = reference["name"].as_str()?;
         let mut scalable = self.manifests.iter().filter(|it| it.is_scalable());
-        let target = scalable.find(|it| it.kind == kind && it.name == name)?.id();
-        let min = number("/spec/minReplicas").unwrap_or(1).max(1);
-        let max = number("/spec/maxReplicas")?.max(min);
+        scalable
+            .find(|it| it.kind == kind && it.name == name)
+            .map(Manifest::id)
+    }
+
+    fn autoscaler(&self, manifest: &Manifest) -> Option<Autoscaler> {
+        let target = self.scale_target(manifest)?;
+        let id = manifest.id();
+        let [min, max] = id.group_kind.limit_fields()?.map(|field| {
+            let limit = manifest.object()["spec"].get(field).and_then(Json::as_u64);
+            limit.and_then(|limit| u32::try_from(limit).ok())
+        });
+        let min = min.unwrap_or(1).max(1);
+        let max = match id.group_kind.is_keda_scaler() {
+            false => max?,
+            true if !self.has_edition() => return None,
+            true if self.placement.mode == Mode::Single => 1,
+            true => max.unwrap_or(KEDA_MAX),
+        };
         Some(Autoscaler {
             id,
             target,
             min,
-            max,
+            max: max.max(min),
         })
+    }
+}
+
+impl GroupKind {
+    /// The fields of `spec` with the minimum and the maximum, if it is an autoscaler.
+    #[must_use]
+    pub fn limit_fields(&self) -> Option<[&'static str; 2]> {
+        match (self.group.as_str(), self.kind.as_str()) {
+            ("autoscaling", "HorizontalPodAutoscaler") => Some(["minReplicas", "maxReplicas"]),
+            ("keda.sh", "ScaledObject") => Some(["minReplicaCount", "maxReplicaCount"]),
+            _ => None,
+        }
+    }
+
+    /// Whether KEDA starts pods for its objects, also from zero.
+    #[must_use]
+    pub fn is_keda_scaler(&self) -> bool {
+        self.is("keda.sh", "ScaledObject") || self.is("keda.sh", "ScaledJob")
     }
 }

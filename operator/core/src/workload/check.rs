@@ -201,7 +201,8 @@ impl WorkloadSpec {
         }
         self.check_counts()?;
         self.check_timetable()?;
-        self.check_stops()?;
+        self.check_stops(!self.has_edition())?;
+        self.check_bundle()?;
         self.check_fencing()?;
         self.check_requirements()?;
         self.check_choice()?;
@@ -217,10 +218,15 @@ impl WorkloadSpec {
         self.placement.check_domicile()?;
         self.check_schedules()?;
         self.check_parts()?;
+        self.check_stops(false)?;
         self.manifests.iter().try_for_each(|manifest| {
             manifest.own_on_immutable()?;
             manifest.egress()?;
             manifest.own_divide()?;
+            manifest.own_external()?;
+            manifest.own_endpoints()?;
+            manifest.own_step()?;
+            manifest.own_run_on()?;
             check_exported(manifest)
         })
     }
@@ -252,8 +258,8 @@ impl WorkloadSpec {
         }
     }
 
-    /// What cannot be stopped cannot be promised to run only once.
-    fn check_stops(&self) -> Result<(), SpecError> {
+    /// An object that cannot be stopped cannot be promised to run only once. `as_level_2` exempts the kinds that level 2 took for built in.
+    fn check_stops(&self, as_level_2: bool) -> Result<(), SpecError> {
         let standby = self.failover.standby;
         if standby > MAX_STANDBYS {
             return Err(SpecError::TooManyStandbys(standby));
@@ -268,7 +274,8 @@ impl WorkloadSpec {
         };
         for manifest in &self.manifests {
             let must_stop = self.stops_with_lease() || standby > 0;
-            if manifest.stop()?.is_none() && must_stop {
+            let is_exempt = as_level_2 && manifest.group_kind().was_built_in();
+            if manifest.stop()?.is_none() && must_stop && !is_exempt {
                 return Err(SpecError::NoStop {
                     asked,
                     object: manifest.to_string(),

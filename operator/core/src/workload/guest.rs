@@ -1,4 +1,7 @@
-//! What a workload may not ask for in the cluster of another owner, whatever that owner grants. A namespace does not hold it back.
+//! A workload in the cluster of another owner: the fields that no grant allows, and the references to its renamed namespace.
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde_json::Value;
 
 use super::{Manifest, SpecError, WorkloadSpec};
 use crate::json::Json;
@@ -32,6 +35,61 @@ fn objection(manifest: &Manifest) -> Option<(&'static str, &'static str)> {
     class
         .starts_with("system-")
         .then_some(("priorityClassName", why))
+}
+
+impl WorkloadSpec {
+    /// The objects with a Service address that has `namespace` in it.
+    #[must_use]
+    pub fn with_addresses_in(&self, namespace: &str) -> Vec<&Manifest> {
+        let services = self.manifests.iter().filter(|it| it.kind == "Service");
+        let mut addresses: Vec<_> = services
+            .map(|it| format!("{}.{namespace}", it.name))
+            .collect();
+        addresses.push(format!(".{namespace}.svc"));
+        self.manifests
+            .iter()
+            .filter(|it| has_address(it.object(), &addresses, it.kind == "Secret"))
+            .collect()
+    }
+}
+
+fn has_address(value: &Json, addresses: &[String], is_secret: bool) -> bool {
+    let Some(text) = value.as_str() else {
+        return value
+            .parts()
+            .any(|part| has_address(part, addresses, is_secret));
+    };
+    let decoded = is_secret
+        .then(|| String::from_utf8(STANDARD.decode(text).ok()?).ok())
+        .flatten();
+    let text = decoded.as_deref().unwrap_or(text);
+    // `web.shop.example.com` is no Service address.
+    let ends_host = |rest: &str| {
+        rest.starts_with(".cluster")
+            || !rest.starts_with(|next: char| next.is_ascii_alphanumeric() || "-.".contains(next))
+    };
+    addresses
+        .iter()
+        .any(|address| text.split(address.as_str()).skip(1).any(ends_host))
+}
+
+/// Moves the subjects of a binding that are accounts of namespace `old` into namespace `new`.
+pub fn rename_subjects(binding: &mut Value, old: &str, new: &str) {
+    for subject in binding
+        .get_mut("subjects")
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+    {
+        let name = subject["name"].as_str().unwrap_or_default().to_owned();
+        if subject["kind"] == "ServiceAccount" && subject["namespace"] == old {
+            subject["namespace"] = new.into();
+        } else if name == format!("system:serviceaccounts:{old}") {
+            subject["name"] = format!("system:serviceaccounts:{new}").into();
+        } else if let Some(account) = name.strip_prefix(&format!("system:serviceaccount:{old}:")) {
+            subject["name"] = format!("system:serviceaccount:{new}:{account}").into();
+        }
+    }
 }
 
 #[cfg(test)]

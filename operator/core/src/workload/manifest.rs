@@ -235,7 +235,28 @@ impl Manifest {
         }
     }
 
-    /// The same for a manifest that was checked.
+    /// The value that `annotation` names among `choices`; `None` without the annotation.
+    pub(super) fn choice<T: Copy>(
+        &self,
+        annotation: &'static str,
+        choices: &[(&str, T)],
+        expected: &'static str,
+    ) -> Result<Option<T>, SpecError> {
+        let Some(text) = self.annotation(annotation) else {
+            return Ok(None);
+        };
+        match choices.iter().find(|(name, _)| *name == text) {
+            Some((_, value)) => Ok(Some(*value)),
+            None => Err(SpecError::Annotation {
+                object: self.to_string(),
+                annotation,
+                expected,
+                actual: text.to_owned(),
+            }),
+        }
+    }
+
+    /// The number of replicas that a checked manifest asks for.
     #[must_use]
     pub fn replicas(&self) -> Option<u32> {
         self.asked_replicas().ok().flatten()

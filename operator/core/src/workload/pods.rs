@@ -159,7 +159,8 @@ impl Pods {
 
 impl GroupKind {
     /// Where an object of this kind describes its pods, if that is known.
-    pub(super) fn pod_pointer(&self) -> Option<&'static str> {
+    #[must_use]
+    pub fn pod_pointer(&self) -> Option<&'static str> {
         match (self.group.as_str(), self.kind.as_str()) {
             ("", "Pod") => Some("/spec"),
             ("", "ReplicationController")

@@ -89,17 +89,14 @@ impl WorkloadSpec {
 
 impl Manifest {
     pub(super) fn own_on_immutable(&self) -> Result<Option<OnImmutable>, SpecError> {
-        match self.annotation(ON_IMMUTABLE_ANNOTATION) {
-            None => Ok(None),
-            Some("Fail") => Ok(Some(OnImmutable::Fail)),
-            Some("Recreate") => Ok(Some(OnImmutable::Recreate)),
-            Some(other) => Err(SpecError::Annotation {
-                object: self.to_string(),
-                annotation: ON_IMMUTABLE_ANNOTATION,
-                expected: "'Fail' or 'Recreate'",
-                actual: other.to_owned(),
-            }),
-        }
+        self.choice(
+            ON_IMMUTABLE_ANNOTATION,
+            &[
+                ("Fail", OnImmutable::Fail),
+                ("Recreate", OnImmutable::Recreate),
+            ],
+            "'Fail' or 'Recreate'",
+        )
     }
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{GroupKind, Manifest, SpecError, WorkloadSpec};
-use crate::id::text_form;
+use crate::{id::text_form, level::Level};
 
 /// The annotation of a manifest of a custom kind that says where it has its replicas, such as `.spec.instances`.
 pub const SCALE_ANNOTATION: &str = "hanse.dev/scale";
@@ -204,6 +204,11 @@ impl ScalePaths {
     ///
     /// A definition that is gone takes nothing back: the objects would all get the count that was divided over them.
     pub fn write_into(&self, manifests: &mut [Value], before: Option<&WorkloadSpec>) {
+        self.write_at(Level::NEWEST, manifests, before);
+    }
+
+    /// The same for a federation at `level`.
+    pub fn write_at(&self, level: Level, manifests: &mut [Value], before: Option<&WorkloadSpec>) {
         let mut own = Self::default();
         for manifest in manifests.iter() {
             own.define(manifest);
@@ -215,7 +220,9 @@ impl ScalePaths {
             let Ok(manifest) = Manifest::try_from(object.clone()) else {
                 continue;
             };
-            if manifest.says_scale() {
+            if manifest.says_scale()
+                || (level < Level::EDITIONS && manifest.group_kind().was_built_in())
+            {
                 continue;
             }
             let kind = manifest.group_kind();

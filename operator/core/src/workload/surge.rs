@@ -12,10 +12,6 @@ const NEVER_TWICE: [(&str, &str); 6] = [
     ("batch", "CronJob"),
 ];
 
-/// The groups of Kubernetes itself besides those that end with [`KUBERNETES`].
-const BUILT_IN: [&str; 4] = ["", "apps", "autoscaling", "policy"];
-const KUBERNETES: &str = ".k8s.io";
-
 impl WorkloadSpec {
     /// Whether replicas may be placed elsewhere in addition while a member is silent: the workload is `Divided`, its author
     /// does not forbid it, and it consists of objects of which it is known that another one does no harm, or of which only one
@@ -41,8 +37,7 @@ impl WorkloadSpec {
 impl GroupKind {
     fn may_run_twice(&self) -> bool {
         let (group, kind) = (self.group.as_str(), self.kind.as_str());
-        let built_in = BUILT_IN.contains(&group) || group.ends_with(KUBERNETES);
-        built_in && !NEVER_TWICE.contains(&(group, kind))
+        !self.is_custom() && !NEVER_TWICE.contains(&(group, kind))
     }
 }
 

@@ -11,8 +11,18 @@ impl WorkloadSpec {
         if self.placement.mode != Mode::Divided || !self.manifests.iter().any(is_divided) {
             return Vec::new();
         }
-        let tasks = self.manifests.iter().map(Manifest::id);
-        tasks.filter(|id| id.group_kind.is_task()).collect()
+        let tasks = self
+            .manifests
+            .iter()
+            .filter(|it| it.group_kind().is_task() || self.has_one_host(it));
+        tasks.map(Manifest::id).collect()
+    }
+
+    /// Whether one host has this custom object, like a `CronJob`.
+    fn has_one_host(&self, manifest: &Manifest) -> bool {
+        self.has_edition()
+            && !manifest.is_scalable()
+            && (self.is_made_once(manifest) || manifest.group_kind().is("keda.sh", "ScaledJob"))
     }
 }
 

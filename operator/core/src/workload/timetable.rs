@@ -1,15 +1,12 @@
 //! How many replicas a workload has at which time: the entries of a crontab.
 
-use cronexpr::{
-    Crontab, MakeTimestamp,
-    jiff::{
-        Timestamp,
-        tz::{AmbiguousOffset, TimeZone},
-    },
+use cronexpr::jiff::{
+    Timestamp,
+    tz::{AmbiguousOffset, TimeZone},
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Mode, PlacementRules, SpecError, WorkloadSpec, items::check_items};
+use super::{Mode, PlacementRules, SpecError, WorkloadSpec, cron::Schedule, items::check_items};
 
 /// The most entries of a timetable; the CRD states the same bound.
 pub const MAX_TIMES: usize = 16;
@@ -48,7 +45,7 @@ pub(crate) struct Slot {
 /// When an entry comes. The crontab is that of a clock that is never put forward or back: the library would not find its way past an hour of
 /// which only a half is repeated, as every April on Lord Howe Island.
 struct Times {
-    clock: Crontab,
+    clock: Schedule,
     zone: TimeZone,
 }
 
@@ -70,7 +67,7 @@ impl ReplicasAt {
         let zone = TimeZone::get(zone).map_err(|_| {
             format!("has the `timeZone` '{zone}', which is no name in the IANA database, such as 'Europe/Berlin'")
         })?;
-        let clock = cronexpr::parse_crontab(&format!("{schedule} UTC"));
+        let clock = Schedule::parse(schedule);
         let clock = clock.map_err(|error| {
             let error = error.to_string();
             let last = error.lines().last().unwrap_or_default();
@@ -156,7 +153,7 @@ impl Times {
         let mut shown = self.zone.to_datetime(Timestamp::from_second(time).ok()?);
         loop {
             let clock = TimeZone::UTC.to_timestamp(shown).ok()?;
-            shown = self.clock.find_next(MakeTimestamp(clock)).ok()?.datetime();
+            shown = self.clock.next(clock)?;
             // February 29 comes after eight years at the latest.
             if TimeZone::UTC.to_timestamp(shown).ok()?.as_second() > time + 3 * LONGEST {
                 return None;
@@ -209,7 +206,7 @@ mod tests {
     }
 
     fn seconds(time: &str) -> i64 {
-        let time: MakeTimestamp = time.parse().unwrap();
+        let time: cronexpr::MakeTimestamp = time.parse().unwrap();
         time.0.as_second()
     }
 

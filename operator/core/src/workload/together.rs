@@ -30,17 +30,11 @@ impl Manifest {
 
     /// What its annotation says.
     pub(super) fn own_divide(&self) -> Result<Option<bool>, SpecError> {
-        match self.annotation(DIVIDE_ANNOTATION) {
-            None => Ok(None),
-            Some("Always") => Ok(Some(true)),
-            Some("Never") => Ok(Some(false)),
-            Some(other) => Err(SpecError::Annotation {
-                object: self.to_string(),
-                annotation: DIVIDE_ANNOTATION,
-                expected: "'Always' or 'Never'",
-                actual: other.to_owned(),
-            }),
-        }
+        self.choice(
+            DIVIDE_ANNOTATION,
+            &[("Always", true), ("Never", false)],
+            "'Always' or 'Never'",
+        )
     }
 }
 

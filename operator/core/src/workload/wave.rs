@@ -17,6 +17,9 @@ pub const STOP_ANNOTATION: &str = "hanse.dev/stop";
 /// The last wave that an annotation may name.
 pub const LAST_WAVE: u8 = 100;
 
+/// The last wave of the kinds that run nothing and that pods depend on.
+pub const LAST_PASSIVE_WAVE: u8 = 40;
+
 /// The wave of a kind that is not in the table, and of everything that runs.
 const WORKLOADS: u8 = 50;
 
@@ -64,6 +67,8 @@ const WAVES: &[(u8, &str, &[&str])] = &[
             "MutatingWebhookConfiguration",
             "ValidatingAdmissionPolicy",
             "ValidatingAdmissionPolicyBinding",
+            "MutatingAdmissionPolicy",
+            "MutatingAdmissionPolicyBinding",
         ],
     ),
 ];
@@ -89,10 +94,10 @@ impl Manifest {
         own.unwrap_or_else(|| self.group_kind().wave())
     }
 
-    /// Whether later waves wait until it is ready: its author gave it a wave.
+    /// Whether later waves wait until it is ready: its author gave it a wave or a step.
     #[must_use]
     pub fn is_awaited(&self) -> bool {
-        self.own_wave().is_ok_and(|wave| wave.is_some())
+        self.own_wave().is_ok_and(|wave| wave.is_some()) || self.stage().step > 0
     }
 
     /// The wave that its annotation names.
@@ -159,11 +164,6 @@ impl GroupKind {
             _ if !self.is_custom() => Some(Stop::Nothing),
             _ => None,
         }
-    }
-
-    /// Whether it is none of Kubernetes' own kinds.
-    pub(crate) fn is_custom(&self) -> bool {
-        self.group.contains('.') && !self.group.ends_with(".k8s.io")
     }
 }
 

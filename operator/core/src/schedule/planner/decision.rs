@@ -153,6 +153,16 @@ impl Planner {
         if lacks_some || is_everywhere {
             case.note_full();
         }
+        let planned = wishes
+            .iter()
+            .filter_map(|(name, wish)| Some((name, wish.share.as_ref()?)));
+        let unchanged = case
+            .placed
+            .iter()
+            .filter(|(name, _)| !wishes.contains_key(*name));
+        let missing_endpoint = case
+            .endpoints
+            .gap(planned.chain(unchanged.map(|(name, row)| (name, &row.share))));
         let mut changes = case.changes(wishes);
         changes.extend(standbys);
         // What is on a member that it has to leave does not count: it may not run.
@@ -174,6 +184,7 @@ impl Planner {
             diagnosis: Diagnosis {
                 findings: number,
                 own: case.findings(),
+                missing_endpoint,
                 unplaced,
                 wanted: self.observations.wanted(key),
                 generation: workload.generation,

@@ -39,6 +39,7 @@ fn owe(state: &mut State, host: &str) {
         stops: true,
         idle: false,
         moves: false,
+        deleted: false,
     };
     state.removals.insert(workload(WEB), member(host), removal);
 }

@@ -1,0 +1,166 @@
+//! The objects that a host must not delete: external resources, and objects with a keep-annotation of Helm, Argo CD or Flux.
+
+use super::{GroupKind, Manifest, SpecError, Stop, WorkloadSpec, references};
+
+/// The annotation of a manifest that says whether it stands for a resource outside the cluster, such as a bucket.
+pub const EXTERNAL_ANNOTATION: &str = "hanse.dev/external";
+
+/// The API groups, with their subgroups, whose objects stand for resources of a provider.
+const PROVIDER_GROUPS: [&str; 9] = [
+    "app.terraform.io",
+    "azure.com",
+    "cnrm.cloud.google.com",
+    "infra.contrib.fluxcd.io",
+    "objectbucket.io",
+    "objectstorage.k8s.io",
+    "pulumi.com",
+    "services.k8s.aws",
+    "upbound.io",
+];
+
+/// The fields by which Crossplane's resources and claims are known in any group.
+const PROVIDER_FIELDS: [&str; 8] = [
+    "/metadata/annotations/crossplane.io~1external-name",
+    "/spec/compositionRef",
+    "/spec/compositionSelector",
+    "/spec/crossplane",
+    "/spec/deletionPolicy",
+    "/spec/forProvider",
+    "/spec/providerConfigRef",
+    "/spec/writeConnectionSecretToRef",
+];
+
+/// Why an object leaves a host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Departure {
+    /// The workload still has it, in other hosts.
+    Moved,
+    /// An edit took it out of the manifests.
+    Pruned,
+    /// The workload was deleted.
+    Deleted,
+}
+
+/// The values of [`EXTERNAL_ANNOTATION`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum External {
+    Once,
+    Everywhere,
+    None,
+}
+
+impl WorkloadSpec {
+    /// Whether only one host creates this external resource. If pods read its connection Secret, each host needs it.
+    pub(super) fn is_made_once(&self, manifest: &Manifest) -> bool {
+        if let Ok(Some(external)) = manifest.own_external() {
+            return external == External::Once;
+        }
+        let secret = match manifest.kind.as_str() {
+            "ObjectBucketClaim" => Some(manifest.name.as_str()),
+            _ => manifest.object()["spec"]["writeConnectionSecretToRef"]["name"].as_str(),
+        };
+        let mut read = self
+            .manifests
+            .iter()
+            .filter(|it| it.group_kind().pod_pointer().is_some())
+            .flat_map(|it| references(it.object()));
+        manifest.is_external()
+            && secret.is_none_or(|secret| {
+                !read.any(|it| it.group_kind.kind == "Secret" && it.name == secret)
+            })
+    }
+}
+
+impl Manifest {
+    /// Whether deleting it would delete a resource outside the cluster.
+    #[must_use]
+    pub fn is_external(&self) -> bool {
+        if let Ok(Some(external)) = self.own_external() {
+            return external != External::None;
+        }
+        let kind = self.group_kind();
+        let is_in = |group: &str| {
+            kind.group
+                .strip_suffix(group)
+                .is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+        };
+        // A provider's configuration and credentials belong to each cluster.
+        kind.is_custom()
+            && !kind.kind.ends_with("ProviderConfig")
+            && (PROVIDER_GROUPS.into_iter().any(is_in)
+                || PROVIDER_FIELDS
+                    .iter()
+                    .any(|it| self.object().pointer(it).is_some()))
+    }
+
+    pub(super) fn own_external(&self) -> Result<Option<External>, SpecError> {
+        let choices = [
+            ("Once", External::Once),
+            ("Everywhere", External::Everywhere),
+            ("None", External::None),
+        ];
+        self.choice(
+            EXTERNAL_ANNOTATION,
+            &choices,
+            "'Once', 'Everywhere' or 'None'",
+        )
+    }
+
+    /// Why a host must leave this object in place; `None` if it may be deleted. An object that runs pods always goes with a move.
+    #[must_use]
+    pub fn retention(&self, departure: Departure) -> Option<String> {
+        if departure == Departure::Moved {
+            if matches!(
+                self.stop(),
+                Ok(Some(Stop::Scale | Stop::Suspend | Stop::Delete))
+            ) {
+                return None;
+            }
+            if self.is_external() {
+                return Some("it stands for a resource outside the cluster".to_owned());
+            }
+        }
+        self.keep_annotation(departure)
+            .map(|annotation| format!("it has `{annotation}`"))
+    }
+
+    fn keep_annotation(&self, departure: Departure) -> Option<&'static str> {
+        let has = |key: &str, wanted: &str| {
+            let value = self
+                .annotation(key)
+                .or_else(|| self.object()["metadata"]["labels"][key].as_str());
+            value.is_some_and(|value| {
+                value
+                    .split(',')
+                    .any(|it| it.trim().eq_ignore_ascii_case(wanted))
+            })
+        };
+        let argo = |verb: &str| {
+            ["false", "confirm"].iter().any(|value| {
+                has(
+                    "argocd.argoproj.io/sync-options",
+                    &format!("{verb}={value}"),
+                )
+            })
+        };
+        if has("helm.sh/resource-policy", "keep") {
+            Some("helm.sh/resource-policy: keep")
+        } else if has("kustomize.toolkit.fluxcd.io/prune", "disabled") {
+            Some("kustomize.toolkit.fluxcd.io/prune: disabled")
+        } else if argo("Prune") || (argo("Delete") && departure != Departure::Pruned) {
+            Some("argocd.argoproj.io/sync-options")
+        } else {
+            None
+        }
+    }
+}
+
+impl GroupKind {
+    /// Whether its objects hold the data that `spec.volumes` is about.
+    #[must_use]
+    pub fn is_volume(&self) -> bool {
+        self.is("", "PersistentVolumeClaim")
+            || self.is("", "PersistentVolume")
+            || self.is("snapshot.storage.k8s.io", "VolumeSnapshot")
+    }
+}

@@ -1,0 +1,100 @@
+//! The Services that the objects of a workload reach one another by. A Service has endpoints only in its own cluster.
+//!
+//! An image may have the name of a Service built in. So each Service counts as needed by all pods that it does not select.
+
+use super::{Manifest, Mode, ScaleTarget, Share, SpecError, WorkloadSpec};
+use crate::json::Json;
+
+/// The annotation of a Service that says whether each host needs an endpoint of it: `Local` or `Anywhere`.
+pub const ENDPOINTS_ANNOTATION: &str = "hanse.dev/endpoints";
+
+/// A Service of which each host needs an endpoint.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LocalService {
+    /// The name of the Service.
+    pub name: String,
+    /// The objects whose pods it selects; at least one.
+    pub backends: Vec<ScaleTarget>,
+}
+
+impl LocalService {
+    /// Whether it has an endpoint where `share` runs.
+    pub(crate) fn is_served_by(&self, share: &Share) -> bool {
+        self.backends.iter().any(|backend| share.of(backend) > 0)
+    }
+}
+
+impl WorkloadSpec {
+    /// The Services that dividing the replicas could leave without an endpoint beside their clients.
+    #[must_use]
+    pub fn local_services(&self) -> Vec<LocalService> {
+        if self.placement.mode != Mode::Divided || self.manifests.len() < 3 {
+            return Vec::new();
+        }
+        let scalable: Vec<_> = self
+            .manifests
+            .iter()
+            .filter(|it| it.is_scalable())
+            .collect();
+        let mut services = Vec::new();
+        for service in self
+            .manifests
+            .iter()
+            .filter(|it| it.kind == "Service" && it.api_version == "v1")
+        {
+            let backends: Vec<_> = scalable
+                .iter()
+                .filter(|it| selects(service, it))
+                .map(|it| ScaleTarget::Object(it.id()))
+                .collect();
+            if (1..scalable.len()).contains(&backends.len()) && self.is_local(service) {
+                services.push(LocalService {
+                    name: service.name.clone(),
+                    backends,
+                });
+            }
+        }
+        services
+    }
+
+    fn is_local(&self, service: &Manifest) -> bool {
+        let is_everywhere = |it: &Manifest| match it.kind.as_str() {
+            "ServiceExport" => it.name == service.name,
+            "DaemonSet" => selects(service, it),
+            _ => false,
+        };
+        service.own_endpoints().ok().flatten().unwrap_or_else(|| {
+            service.annotation("service.cilium.io/global") != Some("true")
+                && !self.manifests.iter().any(is_everywhere)
+        })
+    }
+}
+
+impl Manifest {
+    /// Whether its annotation asks for local endpoints.
+    pub(super) fn own_endpoints(&self) -> Result<Option<bool>, SpecError> {
+        self.choice(
+            ENDPOINTS_ANNOTATION,
+            &[("Local", true), ("Anywhere", false)],
+            "'Local' or 'Anywhere'",
+        )
+    }
+}
+
+/// Whether `service` selects pods of `backend`.
+fn selects(service: &Manifest, backend: &Manifest) -> bool {
+    let selector = service.object()["spec"]["selector"]
+        .as_object()
+        .unwrap_or_default();
+    let labels = &backend.object()["spec"]["template"]["metadata"]["labels"];
+    let matches = |key: &str, value: &Json| match key {
+        // The controller of StatefulSets adds these two.
+        "statefulset.kubernetes.io/pod-name" => value
+            .as_str()
+            .and_then(|pod| pod.rsplit_once('-'))
+            .is_some_and(|(set, _)| set == backend.name),
+        "apps.kubernetes.io/pod-index" => backend.kind == "StatefulSet",
+        _ => labels.get(key) == Some(value),
+    };
+    !selector.is_empty() && selector.iter().all(|(key, value)| matches(key, value))
+}
