@@ -5,7 +5,8 @@
 //! control.
 
 use std::{
-    fmt, fs, io,
+    fmt, fs,
+    io::{self, Write as _},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -16,12 +17,16 @@ use hanse_core::level::Level;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use redb::{Builder, Database, DatabaseError, StorageBackend, backends::FileBackend};
 use rustix::time::{ClockId, clock_gettime};
+use tempfile::NamedTempFile;
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     task::{block_in_place, spawn_blocking},
 };
 
+pub(crate) use self::suspends::Suspends;
 use crate::peer::{Network, TcpNetwork};
+
+mod suspends;
 
 /// The environment of an operator.
 #[derive(Clone)]
@@ -98,8 +103,17 @@ pub trait Disk: Send + Sync + 'static {
     fn directory(&self, path: PathBuf) -> Arc<dyn Directory>;
 
     /// Replaces the small file at `path` in one step, without holding up the caller's thread. The next process finds it;
-    /// after a power cut the file may be the previous one.
+    /// after a power cut the file may be the previous one, empty or missing.
     fn replace(&self, path: PathBuf, content: Vec<u8>) -> BoxFuture<'static, io::Result<()>>;
+
+    /// [`replace`](Self::replace) for a file that has to survive a power cut.
+    fn replace_durably(
+        &self,
+        path: PathBuf,
+        content: Vec<u8>,
+    ) -> BoxFuture<'static, io::Result<()>> {
+        self.replace(path, content)
+    }
 
     /// The content of the small file at `path`.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
@@ -139,9 +153,29 @@ impl Disk for FileSystem {
         async move { replacing.await.map_err(io::Error::other)? }.boxed()
     }
 
+    fn replace_durably(
+        &self,
+        path: PathBuf,
+        content: Vec<u8>,
+    ) -> BoxFuture<'static, io::Result<()>> {
+        let replacing = spawn_blocking(move || replace_file(&path, &content));
+        async move { replacing.await.map_err(io::Error::other)? }.boxed()
+    }
+
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         fs::read(path)
     }
+}
+
+/// Writes and syncs a second file, renames it to `path`, and syncs the directory.
+pub(crate) fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
+    let directory = path.parent().unwrap_or_else(|| Path::new("."));
+    // Nobody else can read it from its first byte on, nor when it has its name.
+    let mut file = NamedTempFile::new_in(directory)?;
+    file.write_all(content)?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    fs::File::open(directory)?.sync_all()
 }
 
 /// A directory of the local file system.

@@ -230,6 +230,7 @@ impl Entered {
             key: self.credentials.key.clone(),
             peers: self.peers.clone(),
             local,
+            boot: self.environment.boot.clone(),
             lease_ends: identity::KeptLease::end(&self.settings.data_dir, &self.environment),
             checkpoint: uplink::kept_checkpoint(&self.settings.data_dir, &self.environment),
             votes: self.settings.peer_address.is_some(),

@@ -1,15 +1,14 @@
 //! Small files that are replaced atomically and that only the operator's user can read.
 
 use std::{
-    fs::{self, File, Permissions},
-    io::{self, Write},
+    fs::{self, Permissions},
+    io,
     os::unix::fs::PermissionsExt,
     path::Path,
 };
 
-use tempfile::NamedTempFile;
-
 use super::error::IdentityError;
+use crate::environment::replace_file;
 
 /// Readable and writable by the user who owns the file only.
 const PRIVATE: u32 = 0o600;
@@ -17,20 +16,10 @@ const PRIVATE: u32 = 0o600;
 /// Replaces `path` by `content` in one step that survives a crash: a second file is written, synced and renamed, then
 /// the directory is synced.
 pub(super) fn write(path: &Path, content: &[u8]) -> Result<(), IdentityError> {
-    replace(path, content).map_err(|source| IdentityError::Write {
+    replace_file(path, content).map_err(|source| IdentityError::Write {
         path: path.to_owned(),
         source,
     })
-}
-
-fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    let directory = path.parent().unwrap_or_else(|| Path::new("."));
-    // Nobody else can read it from its first byte on, nor when it has its name.
-    let mut file = NamedTempFile::new_in(directory)?;
-    file.write_all(content)?;
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    File::open(directory)?.sync_all()
 }
 
 /// The text of `path`, or `None` if there is no such file.

@@ -83,6 +83,7 @@ struct Channels {
 
 struct Entry {
     channel: Channel,
+    relay: Option<Channel>,
     forgotten: CancellationToken,
     used: u64,
 }
@@ -130,11 +131,28 @@ impl Peers {
         let channel = self.lazy_channel(peer, &forgotten);
         let entry = Entry {
             channel: channel.clone(),
+            relay: None,
             forgotten,
             used,
         };
         channels.open.insert(peer.clone(), entry);
         channel
+    }
+
+    /// A second connection to `peer`, for the streams of other members. Slow readers can fill its window, which must not hold up
+    /// heartbeats and votes.
+    pub(crate) fn relay_channel(&self, peer: &Peer) -> Channel {
+        let shared = self.channel(peer);
+        let mut channels = self.lock();
+        let Some(Entry {
+            relay, forgotten, ..
+        }) = channels.open.get_mut(peer)
+        else {
+            return shared;
+        };
+        relay
+            .get_or_insert_with(|| self.lazy_channel(peer, forgotten))
+            .clone()
     }
 
     /// Closes the connection to `peer`. Calls on channels returned before fail from now on; a new channel dials again.

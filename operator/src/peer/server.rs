@@ -300,6 +300,8 @@ fn http(calls: Calls, standing: Standing) -> http2::Builder<Calls> {
         .keep_alive_timeout(KEEPALIVE_TIMEOUT);
     if standing == Standing::Member {
         http.initial_connection_window_size(CONNECTION_WINDOW);
+        // A voter that stood still finds the calls that their callers gave up meanwhile. By default 21 end the connection.
+        http.max_pending_accept_reset_streams(MAX_CALLS as usize);
     }
     http
 }

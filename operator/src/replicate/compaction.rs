@@ -5,6 +5,8 @@
 
 use std::{fmt, time::Duration};
 
+use openraft::metrics::WaitError;
+use tokio::time::Instant;
 use tracing::warn;
 
 use super::{engine::LogId, ledger::Ledger};
@@ -14,6 +16,9 @@ pub const MOST_BYTES: u64 = 64 * 1024 * 1024;
 
 /// How long a snapshot may take to be written, and the log to be cut.
 const WITHIN: Duration = Duration::from_secs(30);
+
+/// The engine ignores a request for a snapshot while it writes another, which may cover less.
+const ASK_AGAIN: Duration = Duration::from_secs(1);
 
 /// Why the log was not cut.
 #[derive(Debug, thiserror::Error)]
@@ -48,10 +53,22 @@ pub(super) async fn cut(ledger: &Ledger) -> Result<(), CutError> {
     let applied = *ledger.applied().borrow();
     let covers = |id: Option<LogId>| id.is_some_and(|id| id.index() >= applied);
     let trigger = raft.trigger();
-    trigger.snapshot().await.map_err(CutError::new)?;
-    let waiting = raft.wait(Some(WITHIN));
-    let taken = waiting.metrics(|it| covers(it.snapshot), "a snapshot of everything applied");
-    taken.await.map_err(CutError::new)?;
+    let (waiting, briefly, began) = (
+        raft.wait(Some(WITHIN)),
+        raft.wait(Some(ASK_AGAIN)),
+        Instant::now(),
+    );
+    loop {
+        trigger.snapshot().await.map_err(CutError::new)?;
+        match briefly
+            .metrics(|it| covers(it.snapshot), "a snapshot of everything applied")
+            .await
+        {
+            Ok(_) => break,
+            Err(WaitError::Timeout(..)) if began.elapsed() < WITHIN => {}
+            Err(error) => return Err(CutError::new(error)),
+        }
+    }
     trigger.purge_log(applied).await.map_err(CutError::new)?;
     let cut = waiting.metrics(|it| covers(it.purged), "the log to be cut behind it");
     cut.await.map_err(CutError::new)?;

@@ -20,6 +20,7 @@ use tokio::{
     sync::watch,
     time::{Instant, timeout},
 };
+use tokio_util::sync::CancellationToken;
 
 pub use super::ledger_error::LedgerError;
 use super::{
@@ -83,6 +84,8 @@ struct Shared {
     unfit: watch::Sender<Option<Unfit>>,
     log: LogStore,
     snapshots: StateStore,
+    /// Cancelled when one of the ledger's own tasks has panicked.
+    panicked: CancellationToken,
     elections: Elections,
     clock: Clock,
     applied: watch::Receiver<u64>,
@@ -143,6 +146,7 @@ impl Ledger {
                 log,
                 snapshots,
                 elections: Elections::default(),
+                panicked: CancellationToken::new(),
                 clock,
                 applied,
             }),
@@ -270,16 +274,28 @@ impl Ledger {
     /// Waits until the engine ends, and returns why: mostly a write that failed. It does not begin again;
     /// [`close`](Self::close) its files and open them anew.
     pub async fn ended(&self) -> LedgerError {
-        let mut metrics = self.raft().metrics();
+        let (mut metrics, mut leadership) = (self.raft().metrics(), self.leadership());
         loop {
             let running = metrics.borrow_watched().running_state.clone();
             if let Err(ended) = running {
                 return stopped(ended);
             }
-            if metrics.changed().await.is_err() {
-                return stopped("it is gone");
+            tokio::select! {
+                biased;
+                changed = metrics.changed() => if changed.is_err() { return stopped("it is gone") },
+                () = self.shared.panicked.cancelled() => return stopped("one of its tasks panicked"),
+                _ = leadership.wait_for(|_| false) => return stopped("its leader is no longer published"),
             }
         }
+    }
+
+    /// Runs a task that the ledger cannot work without: after its panic the ledger has [`ended`](Self::ended).
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let panicked = self.shared.panicked.clone().drop_guard();
+        tokio::spawn(async move {
+            task.await;
+            panicked.disarm();
+        });
     }
 
     /// Waits until this replica is found to be an older copy, which must not vote. Until it is closed it answers no voter.
@@ -368,9 +384,9 @@ impl Ledger {
         }
         let shared = Arc::downgrade(&self.shared);
         let engine = move || shared.upgrade().map(|shared| shared.raft.clone());
-        tokio::spawn(elections::beat(engine.clone()));
+        self.spawn(elections::beat(engine.clone()));
         let elections = self.shared.elections.clone();
-        tokio::spawn(elections.keep(voters.contains(&node), engine));
+        self.spawn(elections.keep(voters.contains(&node), engine));
         Ok(())
     }
 }

@@ -17,6 +17,7 @@ use std::{
     fmt::Debug,
     io,
     ops::{Bound, RangeBounds},
+    panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -242,7 +243,9 @@ impl LogStore {
     /// Writes what was appended, all that waits at a time, until nothing waits.
     async fn write_appended(self) {
         while let Some((rows, callbacks)) = self.shared.recent.next() {
-            let written = self.write_rows(&rows);
+            // After a panic the engine has to hear of a failure, or it would wait for ever.
+            let written = catch_unwind(AssertUnwindSafe(|| self.write_rows(&rows)))
+                .unwrap_or_else(|_| Err(io::Error::other("writing the log panicked")));
             for callback in callbacks {
                 callback.io_completed(match &written {
                     Ok(()) => Ok(()),

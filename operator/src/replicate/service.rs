@@ -208,6 +208,25 @@ impl RaftService {
         Ok(bytes)
     }
 
+    /// The engine asserts that a snapshot is no newer than its sender's vote, and contradicts no committed entry.
+    async fn check_position(&self, vote: &Vote, last: Option<LogId>) -> Result<(), Status> {
+        let committed = self
+            .raft
+            .with_raft_state(|state| state.local_committed().copied())
+            .await
+            .map_err(stopped)?;
+        let is_ahead = last.is_some_and(|last| *last.committed_leader_id() > vote.leader_id);
+        let contradicts = last
+            .zip(committed)
+            .is_some_and(|(last, committed)| last > committed && last.index() <= committed.index());
+        if is_ahead || contradicts || !vote.committed {
+            return Err(Status::invalid_argument(
+                "the snapshot does not fit its sender's vote or the committed entries",
+            ));
+        }
+        Ok(())
+    }
+
     /// The engine stops permanently on an unreadable snapshot, so the snapshot is checked before the engine gets it.
     fn check(&self, snapshot: &Snapshot) -> Result<(), Status> {
         let state = blocking(|| State::decode(&snapshot.snapshot, self.level))
@@ -311,6 +330,7 @@ impl RaftApi for RaftService {
         self.admit(&extensions, header.target.as_ref(), speaker)?;
         let vote = wire::read_vote(header.vote)?;
         let meta = wire::read_snapshot_meta(header)?;
+        self.check_position(&vote, meta.last_log_id).await?;
         let bytes = tokio::time::timeout(RECEIVE_TIMEOUT, Self::receive(parts))
             .await
             .map_err(late)??;

@@ -60,7 +60,7 @@ impl Replicas {
     /// Notes why the replica of `node` must not be opened any more. Its files stay as they are, to be looked at.
     pub async fn give_up(&self, node: NodeId, why: &str) -> io::Result<()> {
         let note = why.as_bytes().to_vec();
-        self.disk.replace(self.note(node), note).await
+        self.disk.replace_durably(self.note(node), note).await
     }
 
     /// What was noted of it, if anything was.

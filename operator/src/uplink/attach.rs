@@ -25,6 +25,7 @@ use super::{
 };
 use crate::{
     cluster::Answers,
+    environment::Boot,
     identity::Membership,
     peer::{
         MAX_MESSAGE_BYTES, Peer, Peers,
@@ -68,6 +69,8 @@ pub struct UplinkSettings {
     pub local: watch::Receiver<Option<Arc<dyn LocalVoter>>>,
     /// When the lease of an earlier process on this machine ends.
     pub lease_ends: Option<Instant>,
+    /// The clock by which a suspend of the machine is noticed.
+    pub boot: Boot,
     /// What most voters had signed when an earlier process of this member last knew.
     pub checkpoint: Option<SignedCheckpoint>,
     /// Whether this process may be this member's voter. If not, another operator of this member may be, and is dialled too.

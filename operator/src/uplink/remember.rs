@@ -65,7 +65,7 @@ async fn remember_checkpoint(uplink: Uplink, directory: PathBuf, environment: En
         let content = serde_json::to_vec(&signed).unwrap_or_default();
         let storing = environment
             .disk
-            .replace(directory.join(CHECKPOINT), content);
+            .replace_durably(directory.join(CHECKPOINT), content);
         match storing.await {
             Ok(()) => stored = signed,
             Err(error) => warn!(%error, "cannot store what most voters signed"),

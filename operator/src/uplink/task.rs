@@ -34,6 +34,7 @@ use super::{
 };
 use crate::{
     cluster::Answers,
+    environment::Suspends,
     peer::{
         Peer,
         proto::federation::{Acknowledgement, Capacity, Down, Heartbeat, down, up},
@@ -88,6 +89,7 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
         lease: OwnLease::of_earlier_process(left),
         started,
         next_beat: 0,
+        suspends: Suspends::new(settings.boot.since.clone()),
         next_voter: 0,
         named: Vec::new(),
         refusals: Refusals::default(),
@@ -113,6 +115,7 @@ struct Task {
     /// The origin of this member's monotonic clock.
     started: Instant,
     next_beat: u64,
+    suspends: Suspends,
     next_voter: usize,
     /// The voters that the last refusal named, until a stream is open.
     named: Vec<Peer>,
@@ -173,6 +176,7 @@ impl Task {
     }
 
     async fn attach_once(&mut self) -> StreamEnd {
+        self.notice_suspend();
         let newest = self.feed.newest();
         let voters = voters(&self.settings, newest.as_deref(), &self.named);
         let role = *self.settings.role.borrow_and_update();
@@ -261,11 +265,21 @@ impl Task {
         own.map_or_else(|| future::pending().boxed(), |own| own.another_leads())
     }
 
+    /// Ends the lease after a suspend, and forgets the heartbeats from before it.
+    fn notice_suspend(&mut self) {
+        if self.suspends.has_woken() {
+            warn!("this machine was suspended, so its lease is over");
+            self.lease = OwnLease::default();
+            self.publish_end();
+        }
+    }
+
     fn now(&self) -> Duration {
         self.started.elapsed()
     }
 
     fn send_heartbeat(&mut self, open: &mut Conversation) -> Result<(), StreamEnd> {
+        self.notice_suspend();
         let within = self.timings.acknowledged_within();
         if open.last_answer.elapsed() > within {
             return Err(StreamEnd::Silent(within));
@@ -356,6 +370,7 @@ impl Task {
         open: &mut Conversation,
         answer: Acknowledgement,
     ) -> Result<(), StreamEnd> {
+        self.notice_suspend();
         (open.last_answer, open.is_answered) = (Instant::now(), true);
         let timings = usable(answer.lease_ms, answer.heartbeat_ms)?;
         if let Some(sent) = self.lease.acknowledged(answer.number, timings.lease()) {

@@ -39,7 +39,9 @@ impl LeaderState {
         let granted = granted?;
         // Without an answer of a quorum this leader may have been replaced. Its acknowledgement would then prolong a
         // lease that the new leader ended.
-        if !self.ledger.hears_quorum(ACKNOWLEDGES_FOR) && !is_on(Mutation::HearQuorum) {
+        // An answer from before a suspend only seems recent.
+        let within = ACKNOWLEDGES_FOR.min(self.suspends.lock().awake_for());
+        if !self.ledger.hears_quorum(within) && !is_on(Mutation::HearQuorum) {
             return None;
         }
         Some(Acknowledgement {

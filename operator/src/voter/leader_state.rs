@@ -21,7 +21,10 @@ use super::{
     feed::Feed,
     hosts::{Hosts, Relayed},
 };
-use crate::replicate::ledger::Ledger;
+use crate::{
+    environment::{Boot, Suspends},
+    replicate::ledger::Ledger,
+};
 
 /// For how long an API server must have answered nothing to count as down: it is asked once per second, and may restart.
 const CONTROL_PLANE_DOWN_AFTER: Duration = Duration::from_secs(10);
@@ -32,6 +35,7 @@ pub(super) struct LeaderState {
     pub(super) name: MemberName,
     /// The replica of this voter.
     pub(super) ledger: Ledger,
+    pub(super) suspends: Mutex<Suspends>,
     /// Notified when a heartbeat arrives of a member whose lease is lost, or of the last that the leader waits for.
     pub(super) look: Notify,
     /// The origin of this voter's monotonic clock.
@@ -62,8 +66,9 @@ pub(super) struct LeaderState {
 }
 
 impl LeaderState {
-    pub(super) fn new(name: MemberName, ledger: Ledger) -> Self {
+    pub(super) fn new(name: MemberName, ledger: Ledger, boot: &Boot) -> Self {
         Self {
+            suspends: Mutex::new(Suspends::new(boot.since.clone())),
             name,
             ledger,
             look: Notify::new(),

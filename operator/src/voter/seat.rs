@@ -277,7 +277,11 @@ impl SeatKeeper {
         ledger: &Ledger,
         stop: &CancellationToken,
     ) -> anyhow::Result<JoinSet<anyhow::Result<()>>> {
-        let state = Arc::new(LeaderState::new(self.settings.name.clone(), ledger.clone()));
+        let state = Arc::new(LeaderState::new(
+            self.settings.name.clone(),
+            ledger.clone(),
+            &self.environment.boot,
+        ));
         let sessions = Arc::new(Sessions {
             leader: state.clone(),
             key: self.credentials.public(),

@@ -171,7 +171,8 @@ impl Sessions {
         let first = futures::stream::iter([Up {
             message: Some(up::Message::Hello(hello)),
         }]);
-        let mut client = self.client(&leader);
+        let mut client = FederationClient::new(self.peers.relay_channel(&leader))
+            .max_decoding_message_size(MAX_MESSAGE_BYTES);
         let stop = CancellationToken::new();
         let ends = stop.clone().drop_guard();
         let attaching = client.attach(relay::forward(first.chain(up), stream.clone(), stop));

@@ -28,3 +28,22 @@ async fn each_voter_cuts_its_log_after_so_many_bytes() {
         task.abort();
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn overlapping_cuts_under_writes_all_succeed_and_stop_no_engine() {
+    let pipes = Pipes::default();
+    let voters = three(&pipes).await;
+    let compacting = voters
+        .each_ref()
+        .map(|voter| tokio::spawn(keep_compacting(voter.ledger.clone(), 1)));
+    for number in 0..300 {
+        let last = voters[0].asks(describe(&format!("region-{number}"))).await;
+        for voter in voters.iter().filter(|_| number % 100 == 99) {
+            voter.has_applied(last).await;
+            crate::replicate::compaction::cut(&voter.ledger)
+                .await
+                .unwrap();
+        }
+    }
+    compacting.iter().for_each(tokio::task::JoinHandle::abort);
+}

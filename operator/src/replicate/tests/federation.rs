@@ -309,3 +309,17 @@ async fn a_command_too_large_never_reaches_the_log() {
     assert_eq!(outcome, Ok(Outcome::Rejected { rejection }));
     assert_eq!(founder.ledger.read(|state| state.index), height);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_panic_in_a_task_of_the_ledger_ends_the_ledger() {
+    let [founder, _second, _third] = three(&Pipes::default()).await;
+    founder.ledger.spawn(async { panic!("on purpose") });
+    assert!(
+        founder
+            .ledger
+            .ended()
+            .await
+            .to_string()
+            .contains("panicked")
+    );
+}

@@ -146,6 +146,25 @@ async fn a_message_that_would_stop_the_engine_is_rejected_before_it() {
         membership: Some(Membership::default()),
         ..SnapshotHeader::default()
     };
+    let ahead = SnapshotHeader {
+        last_log: Some(LogId {
+            term: 1 << 40,
+            node: 1,
+            index: 999,
+        }),
+        ..header.clone()
+    };
+    let parts = futures::stream::iter([SnapshotPart {
+        part: Some(Part::Header(ahead)),
+    }]);
+    assert!(
+        client
+            .install_snapshot(parts)
+            .await
+            .unwrap_err()
+            .message()
+            .contains("sender's vote")
+    );
     let nonsense = [Part::Header(header), Part::Data(b"\x01{}".to_vec())]
         .map(|part| SnapshotPart { part: Some(part) });
     let answers = [
