@@ -154,6 +154,9 @@ async fn an_expression_that_is_not_usable_is_named_and_changes_nothing(
 }
 
 async fn who_scales_it_otherwise_is_left_to_decide(fleet: &Fleet) -> Result<()> {
+    let autoscaler = "{apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: main, namespace: data}, spec: \
+                      {maxReplicas: 9, scaleTargetRef: {apiVersion: hanse.example/v1, kind: Database, name: main}}}";
+    fleet.apply_yaml("bergen", autoscaler).await?;
     let patch = [
         "patch",
         MAIN,

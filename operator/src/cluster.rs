@@ -3,6 +3,7 @@
 //! - [`access`]: the client, this member's name and owner, the clock and the source of randomness ([`Cluster`]).
 //! - [`call`]: how the API server is called: every call ends within [`CALL_TIMEOUT`].
 //! - [`error`], [`status`]: what its answer means: whether a retry can succeed, and the reason in one line ([`CallError`]).
+//! - [`client`]: timeouts, and the pause after a 429. [`events`]: Events within the limits of Kubernetes. [`restart`]: watches that panic.
 //! - [`failures`]: that something fails, said once.
 //! - [`answers`]: when the API server last answered.
 //! - [`active`]: whether this operator acts, or another of the same member.
@@ -17,9 +18,12 @@ mod answers;
 mod backlog;
 mod call;
 mod changes;
+mod client;
 mod error;
+mod events;
 mod failures;
 pub(crate) mod local;
+mod restart;
 mod status;
 pub(crate) mod watched;
 
@@ -30,6 +34,10 @@ pub(crate) use backlog::Backlog;
 pub use call::{CALL_TIMEOUT, bounded};
 pub(crate) use call::{applying, creating, merging, optional};
 pub(crate) use changes::changes;
+pub use client::connect;
+pub(crate) use client::watching;
 pub use error::CallError;
+pub(crate) use events::publish_event;
 pub(crate) use failures::Failures;
 pub use local::Local;
+pub(crate) use restart::restarting;

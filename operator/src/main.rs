@@ -3,13 +3,12 @@
 use std::{
     io::{self, IsTerminal as _, Write as _},
     process::ExitCode,
-    time::Duration,
 };
 
 use anyhow::{Context, ensure};
 use clap::Parser;
 use hanse_operator::{
-    backup,
+    backup, cluster,
     environment::Environment,
     fence,
     ops::{probe, telemetry},
@@ -19,10 +18,6 @@ use hanse_operator::{
 };
 use kube::config::Kubeconfig;
 use tracing::{info, warn};
-
-/// A connection that is opened before kube-proxy has written its rules, as after a power cut, never gets an answer. Only a new one
-/// does. Two seconds allow for one lost SYN.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -122,14 +117,11 @@ async fn client(arguments: &RunArguments) -> anyhow::Result<kube::Client> {
             .await
             .context("no cluster found; name one with --kubeconfig")?,
     };
-    // The callers retry by themselves, with the current state. Retries in the client would send an outdated request.
-    config.default_retry = false;
-    config.connect_timeout = Some(CONNECT_TIMEOUT);
     // kube takes `HTTPS_PROXY` for every API server, whatever `NO_PROXY` says. An operator is beside its API server.
     if !names_proxy(arguments) {
         config.proxy_url = None;
     }
-    kube::Client::try_from(config).context("failed to make a client of the API server")
+    cluster::connect(config).context("failed to make a client of the API server")
 }
 
 /// Whether the current cluster of the kubeconfig has a `proxy-url`.

@@ -16,6 +16,8 @@
 //!   of those objects, from watches.
 //! - [`objects`], [`namespace`], [`object_id`]: access to objects. [`marks`], [`owned`]: what in an object is Hanse's.
 //!   [`used`]: what others would lose with an object.
+//! - [`count`], [`autoscalers`]: replica counts. [`injected`]: fields that other controllers fill in. [`immutable`]: recreating objects.
+//! - [`prune`]: objects that left the list. [`claims`], [`old_claims`]: volumes that outlive their pods. [`bundle`]: the workloads of one chart.
 //! - [`protected`]: the objects of others that a workload gets only with their consent.
 //! - [`marked`]: what is here although no inventory names it.
 //! - [`stop`]: stops `Single` workloads while this member's lease is over, beside the rounds and before the first slice.
@@ -23,7 +25,7 @@
 //! - [`strays`]: asks about what runs here by decisions that a ledger lacks.
 //! - [`findings`]: what a round finds that is not as it should be. [`contest`]: what others change again and again.
 //! - [`trial`]: what would change here if something else of a workload were placed.
-//! - [`pods`]: what the pods of a workload say that is not ready.
+//! - [`pods`]: why the pods of a workload do not start. [`pod_lists`]: the pods of a namespace, listed once for all workloads.
 //! - [`metrics`]: the metrics of this module.
 //!
 //! Guarantees. Nothing is applied or removed before this process has received its first slice and has read this cluster's
@@ -34,8 +36,12 @@
 
 mod admit;
 mod apply;
+mod autoscalers;
 mod build;
+mod bundle;
+mod claims;
 mod contest;
+mod count;
 mod fences;
 mod findings;
 #[cfg(test)]
@@ -43,6 +49,8 @@ mod fixture;
 mod follow;
 mod guest;
 mod host;
+mod immutable;
+mod injected;
 mod inventory;
 mod live;
 mod marked;
@@ -51,9 +59,12 @@ mod metrics;
 mod namespace;
 mod object_id;
 mod objects;
+mod old_claims;
 mod owned;
+mod pod_lists;
 mod pods;
 mod protected;
+mod prune;
 mod record;
 mod remove;
 mod round;

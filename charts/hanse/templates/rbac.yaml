@@ -49,10 +49,18 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
-  # Whether the namespace of a guest that has left has volumes.
+  # Why a pod is not created.
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [list]
+  # Whether an autoscaler decides a replica count.
+  - apiGroups: [autoscaling]
+    resources: [horizontalpodautoscalers]
+    verbs: [list, watch]
+  # To keep claims when their owner or a guest's namespace is removed.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [list]
+    verbs: [list, patch]
   {{- if eq (.Values.capacity | default "Measured") "Measured" }}
   # To measure how much this cluster can still run.
   - apiGroups: [""]

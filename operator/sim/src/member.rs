@@ -124,7 +124,7 @@ impl SimulatedMember {
 
     /// The process from its start until it ends by itself.
     async fn run(self) {
-        if let Err(error) = self.live().await {
+        if let Err(error) = Box::pin(self.live()).await {
             let why = format!("{error:#}");
             self.scene
                 .with(|seen| seen.ended.push((self.machine.clone(), why)));

@@ -60,6 +60,8 @@ struct Shared<K> {
 struct Due<K> {
     urgent: BTreeSet<K>,
     usual: BTreeSet<K>,
+    /// The keys of `usual` that go before the others.
+    first: BTreeSet<K>,
 }
 
 impl<K> Clone for Agenda<K> {
@@ -75,6 +77,7 @@ impl<K: Ord + Clone> Agenda<K> {
         let due = Due {
             urgent: BTreeSet::new(),
             usual: BTreeSet::new(),
+            first: BTreeSet::new(),
         };
         Self {
             shared: Arc::new(Shared {
@@ -94,6 +97,22 @@ impl<K: Ord + Clone> Agenda<K> {
     pub(crate) fn mark_all(&self, keys: impl IntoIterator<Item = K>) {
         self.due().usual.extend(keys);
         self.shared.marked.notify_one();
+    }
+
+    /// Marks these keys for a round before the keys of [`mark`](Self::mark), within the same limit.
+    pub(crate) fn mark_first(&self, keys: impl IntoIterator<Item = K>) {
+        let mut due = self.due();
+        for key in keys {
+            due.first.insert(key.clone());
+            due.usual.insert(key);
+        }
+        self.shared.marked.notify_one();
+    }
+
+    /// How many urgent keys and keys of [`mark_first`](Self::mark_first) wait.
+    pub(crate) fn waiting_first(&self) -> usize {
+        let due = self.due();
+        due.urgent.len() + due.first.len()
     }
 
     /// Marks the key for a round before all others.
@@ -118,6 +137,7 @@ impl<K: Ord + Clone> Agenda<K> {
         let mut due = self.due();
         let mut keys = std::mem::take(&mut due.urgent);
         keys.append(&mut due.usual);
+        due.first.clear();
         keys
     }
 
@@ -177,13 +197,14 @@ impl<K: Ord + Clone> Agenda<K> {
         let urgent = due.urgent.iter().filter(|key| !busy.contains(key));
         taken.extend(urgent.take(urgent_room).cloned());
         let room = limit.saturating_sub(busy.len() + taken.len());
-        let usual = due.usual.iter();
+        let usual = due.first.iter().chain(due.usual.difference(&due.first));
         let usual = usual.filter(|key| !busy.contains(key) && !taken.contains(key));
         let usual: Vec<K> = usual.take(room).cloned().collect();
         taken.extend(usual);
         for key in &taken {
             due.urgent.remove(key);
             due.usual.remove(key);
+            due.first.remove(key);
         }
         taken
     }

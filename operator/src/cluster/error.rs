@@ -27,6 +27,9 @@ pub enum CallError {
     /// There is no such object (or no such namespace, or no such kind).
     #[error("{message}")]
     NotFound { message: String },
+    /// The API server answered 429.
+    #[error("the API server is busy and asked to retry later")]
+    Throttled,
     /// The API server could not be reached or failed itself; retry later.
     #[error("failed to reach the API server: {0}")]
     Unavailable(String),
@@ -59,6 +62,7 @@ impl CallError {
             Self::NotFound { .. } => self.lacks_namespace(),
             Self::Refused { .. } | Self::Immutable { .. } | Self::Owned { .. } => false,
             Self::Conflict
+            | Self::Throttled
             | Self::Terminating { .. }
             | Self::Webhook { .. }
             | Self::Unavailable(_) => true,

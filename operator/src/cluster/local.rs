@@ -1,12 +1,13 @@
 //! The objects of Hanse's own kinds in the local API server, each kind kept up to date by one shared watch.
 
 use hanse_crds::{FederatedWorkload, Federation, HostingPolicy, Member};
-use kube::{Api, core::DeserializeGuard, runtime::watcher};
+use kube::{Api, core::DeserializeGuard};
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     access::Cluster,
+    client::watching,
     watched::{Held, Text, Watched},
 };
 
@@ -48,5 +49,5 @@ async fn keep<K, H: Held<K>>(
         + Sync
         + 'static,
 {
-    watched.keep(api, watcher::Config::default(), stop).await;
+    watched.keep(api, watching(), stop).await;
 }

@@ -51,15 +51,22 @@ pub(super) fn error_of(status: Status) -> CallError {
             }
         }
         409 => CallError::Conflict,
-        422 if causes.iter().any(|it| it.message.contains("immutable")) => {
+        422 if causes.iter().any(|it| says_immutable(&it.message)) => {
             CallError::Immutable { message: fields() }
         }
         422 => CallError::Refused {
             code,
             message: fields(),
         },
-        // Too early, too many requests, and a token that is being renewed: all of these are temporary.
-        401 | 408 | 425 | 429 => CallError::Unavailable(message),
+        429 => CallError::Throttled,
+        400 | 403 if message.contains("denied the request") && says_immutable(&message) => {
+            CallError::Immutable { message }
+        }
+        500 if message.contains("request is too large") => {
+            CallError::Refused { code: 413, message }
+        }
+        // Too early, and a token that is being renewed: all of these are temporary.
+        401 | 408 | 425 => CallError::Unavailable(message),
         // The namespace is going; what waits for it looks again.
         403 if reason == "Forbidden" && message.contains("is being terminated") => {
             CallError::Terminating { message }
@@ -71,6 +78,23 @@ pub(super) fn error_of(status: Status) -> CallError {
             (None, None) => CallError::Unavailable(message),
         },
     }
+}
+
+/// The usual words for a field that cannot change. A host tells other wordings by a dry run.
+fn says_immutable(message: &str) -> bool {
+    const WORDS: [&str; 9] = [
+        "immutable",
+        "cannot change",
+        "can't change",
+        "cannot be changed",
+        "cannot be updated",
+        "cannot be modified",
+        "may not change",
+        "may not be changed",
+        "updates to",
+    ];
+    let message = message.to_lowercase();
+    WORDS.iter().any(|words| message.contains(words))
 }
 
 /// The reason why a manifest does not fit its schema, if this is about that:

@@ -181,6 +181,18 @@ impl<K: Resource, H: Held<K>> Watched<K, H> {
             objects.insert(key, H::hold(object));
         }
     }
+
+    /// [`put`](Self::put) for a write that takes the object out of the watch's selector: the watch may have dropped it already.
+    pub(crate) fn replace(&self, object: K) {
+        if let Some(known) = self.objects().get_mut(&key_of(&object))
+            && known
+                .iter()
+                .flat_map(Held::read)
+                .all(|it| revision(&object) > revision(it.as_ref()))
+        {
+            *known = H::hold(object);
+        }
+    }
 }
 
 /// The order in which the API server wrote objects. Since 1.35 Kubernetes guarantees that resource versions of one kind
@@ -327,5 +339,12 @@ mod tests {
         assert_eq!(seen(&watched), 5);
         watched.put(named("a", "6"));
         assert_eq!(seen(&watched), 6);
+    }
+
+    #[test]
+    fn an_answer_does_not_bring_back_an_object_that_left_the_watch() {
+        let watched: Watched<k8s_openapi::api::core::v1::Secret> = Watched::default();
+        watched.replace(k8s_openapi::api::core::v1::Secret::default());
+        assert_eq!(watched.keys(), BTreeSet::new());
     }
 }

@@ -36,6 +36,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    cluster::watching,
     settings::CapacityPolicy,
     uplink::{OwnCapacity, Uplink},
 };
@@ -121,7 +122,7 @@ impl<'a> Reporter<'a> {
 
     /// What happens to all that is measured.
     fn watch(&mut self, client: &Client) -> impl Stream<Item = Seen> + use<> {
-        let all = watcher::Config::default;
+        let all = watching;
         let quotas = events::<v1::ResourceQuota>(client, all()).map(Seen::Quota);
         let mut watched = vec![quotas.boxed()];
         self.incomplete.insert(QUOTAS);

@@ -14,7 +14,9 @@ use super::{
     round::{Round, RoundError, Step},
     spec::{object_of, spec_of},
 };
-use crate::cluster::{CallError, Cluster, agenda::Next, bounded, creating, optional};
+use crate::cluster::{
+    CallError, Cluster, agenda::Next, bounded, creating, optional, publish_event,
+};
 
 impl Round<'_> {
     /// Writes the ledger's specification into the object, if the object still has the version that was read.
@@ -137,7 +139,7 @@ impl Round<'_> {
     async fn publish(&self, object: &FederatedWorkload, event: Event) {
         let reference = object.object_ref(&());
         let recorder = Cluster::new_recorder(&self.cluster.client, &self.cluster.member);
-        if let Err(error) = bounded(recorder.publish(&event, &reference)).await {
+        if let Err(error) = publish_event(self.cluster, &recorder, event, reference).await {
             tracing::warn!(workload = %self.key, %error, "cannot publish an Event about a workload");
         }
     }

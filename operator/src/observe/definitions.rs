@@ -14,7 +14,7 @@ use hanse_core::{
 };
 use hanse_crds::{FederatedWorkloadSpec, PlacementMode};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::{Api, Client, api::ObjectMeta, core::DeserializeGuard, runtime::watcher};
+use kube::{Api, Client, api::ObjectMeta, core::DeserializeGuard};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::spec::spec_of;
-use crate::cluster::watched::Watched;
+use crate::cluster::{watched::Watched, watching};
 
 /// Definitions per page of a list: each may have a schema of a megabyte.
 const PAGE: u32 = 20;
@@ -77,7 +77,7 @@ impl Definitions {
     /// Keeps them up to date until `stop`.
     pub(super) async fn keep(&self, client: &Client, stop: &CancellationToken) {
         let api: Api<DeserializeGuard<Definition>> = Api::all(client.clone());
-        let config = watcher::Config::default().page_size(PAGE);
+        let config = watching().page_size(PAGE);
         self.watched.keep(api, config, stop).await;
     }
 
@@ -128,7 +128,7 @@ impl Definitions {
         }
         if level >= Level::CUSTOM_KINDS_SCALE && spec.manifests.iter().any(has_custom_kind) {
             let known = self.known.lock().clone();
-            known.write_into(&mut spec.to_mut().manifests, before);
+            known.write_at(level, &mut spec.to_mut().manifests, before);
         }
         if level >= Level::PARTS
             && spec.placement.mode == PlacementMode::Divided
@@ -136,7 +136,12 @@ impl Definitions {
         {
             write_parts(&mut spec.to_mut().manifests)?;
         }
-        spec_of(&spec, namespace)
+        let mut spec = spec_of(&spec, namespace)?;
+        if let Some(stored) = before {
+            spec.keep_installed(stored);
+        }
+        spec.choose_edition(before, level);
+        Ok(spec)
     }
 }
 

@@ -15,7 +15,7 @@ use hanse_core::{
 };
 use hanse_crds::names;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, ResourceExt, api::Patch, runtime::watcher};
+use kube::{Api, ResourceExt, api::Patch};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -25,6 +25,7 @@ use crate::{
         agenda::{Agenda, Next},
         merging, optional,
         watched::{ObjectKey, Watched},
+        watching,
     },
     invitation::Invitation,
     peer::Peer,
@@ -59,7 +60,7 @@ pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &CancellationT
         names::INVITATION_LABEL,
         names::INVITATION_REQUESTED
     );
-    let config = watcher::Config::default().labels(&requested);
+    let config = watching().labels(&requested);
     let api = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     tokio::join!(
         secrets.keep(api, config, stop),
@@ -207,7 +208,7 @@ async fn write(
     let api: Api<Secret> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     let name = secret.name_any();
     if let Some(answered) = optional(api.patch(&name, &merging(), &Patch::Merge(&patch))).await? {
-        secrets.put(answered);
+        secrets.replace(answered);
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use hanse_core::{
 };
 use hanse_crds::{FederatedWorkload, HostingPolicy, Loss, Member, Question, names};
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{Api, ResourceExt, api::Patch, runtime::watcher};
+use kube::{Api, ResourceExt, api::Patch};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -30,6 +30,7 @@ use crate::{
         agenda::{Agenda, Next},
         merging, optional,
         watched::{ObjectKey, Watched},
+        watching,
     },
     peer::Peers,
     uplink::Uplink,
@@ -49,7 +50,7 @@ pub(super) async fn run(
     let (maps, agenda) = (Watched::<ConfigMap>::default(), Agenda::new());
     maps.tell(&agenda);
     let asked = format!("{}={}", names::QUESTION_LABEL, names::QUESTION_ASKED);
-    let config = watcher::Config::default().labels(&asked);
+    let config = watching().labels(&asked);
     let api = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     tokio::join!(
         maps.keep(api, config, stop),
@@ -276,7 +277,7 @@ async fn write(
     let api: Api<ConfigMap> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     let name = map.name_any();
     if let Some(answered) = optional(api.patch(&name, &merging(), &Patch::Merge(&patch))).await? {
-        maps.put(answered);
+        maps.replace(answered);
     }
     Ok(())
 }

@@ -33,7 +33,7 @@ use super::{
     webhook::Webhook,
 };
 use crate::{
-    cluster::{Cluster, Local, bounded},
+    cluster::{Cluster, Local, publish_event},
     observe::object_key,
     uplink::Uplink,
 };
@@ -271,8 +271,9 @@ impl Told {
             recorders.of(words, new)
         };
         let object = reference(local, &workload);
-        if let Err(error) = bounded(recorder.publish(&event, &object)).await {
-            warn!(%workload, reason = event.reason, %error, "could not publish an Event");
+        let reason = event.reason.clone();
+        if let Err(error) = publish_event(cluster, recorder, event, object).await {
+            warn!(%workload, reason, %error, "could not publish an Event");
         }
     }
 }

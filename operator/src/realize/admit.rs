@@ -36,6 +36,7 @@ impl Round<'_> {
                 self.admit_one(built, &kind).await;
             }
         }
+        self.note_old_claims(objects, &before).await;
         if self.record.prepared && before == self.inventory {
             return Ok(());
         }
@@ -66,7 +67,7 @@ impl Round<'_> {
         }
         let entry = |made| Entry {
             version: built.version.clone(),
-            wave: built.wave,
+            wave: built.stage.wave,
             made,
             stop: built.stop,
             scale: built

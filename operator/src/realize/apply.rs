@@ -7,30 +7,33 @@
 //! - What runs is scaled or stopped first, whatever else is wrong.
 //! - The inventory names at any moment at least every object that may exist: it is written before the first object is
 //!   applied, and trimmed after the last is removed.
-//! - An object that cannot be applied does not hold up the others of its wave, and holds up later waves.
+//! - An object that cannot be applied holds up later waves at installation. In an edit it holds up only the objects that refer to it.
 //! - An object that is as applied needs no call, so a round that changes nothing makes none.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
-    health::{self, Health},
+    health::{self, End, Health},
     id::{Digest, WorkloadKey},
+    json::Json,
     state::Keep,
-    workload::{Conflicts, OnImmutable},
+    workload::{Conflicts, Departure, LAST_PASSIVE_WAVE, ManifestId, Stage, references},
 };
 use hanse_crds::names;
 use kube::api::PatchParams;
 use serde_json::Value;
 
 use super::{
-    build::{Built, BuiltObject, Count},
+    build::{Built, BuiltObject},
     contest,
     findings::Findings,
     host::Host,
+    injected,
     inventory::Inventory,
     object_id::ObjectId,
-    owned::{fingerprint, is_drift, light, scaled_by},
+    owned::{fingerprint, is_drift, light},
     record::Record,
+    remove::Terms,
     verify::Verified,
 };
 use crate::cluster::{CallError, applying};
@@ -52,6 +55,8 @@ pub(super) struct Round<'a> {
     pub(super) inventory: Inventory,
     pub(super) findings: Findings,
     pub(super) busy: bool,
+    /// The objects that could not be applied in this round.
+    failed: BTreeSet<ManifestId>,
 }
 
 impl Host {
@@ -97,6 +102,7 @@ impl<'a> Round<'a> {
             inventory,
             findings: Findings::default(),
             busy: false,
+            failed: BTreeSet::new(),
         }
     }
 }
@@ -111,7 +117,7 @@ impl Round<'_> {
         mut objects: Vec<BuiltObject>,
         absent: &[ObjectId],
         done: &BTreeSet<ObjectId>,
-        elsewhere: &BTreeMap<u8, String>,
+        elsewhere: &BTreeMap<Stage, String>,
     ) {
         self.count_first(&objects, absent).await;
         if self.verified.is_single() && !self.leave_namespaces().await {
@@ -122,32 +128,56 @@ impl Round<'_> {
         }
         let mut kept: BTreeSet<ObjectId> = objects.iter().map(|built| built.id.clone()).collect();
         kept.extend(done.iter().cloned());
-        while let Some(wave) = objects.first().map(|built| built.wave) {
-            if let Some((_, what)) = elsewhere.range(..wave).next() {
-                self.findings.waiting = Some(what.clone());
-                return;
+        self.prune_early(&kept).await;
+        if self.apply_stages(&objects, elsewhere).await
+            && self.await_companions()
+            && self.leave_namespaces().await
+        {
+            self.prune(&objects, &kept).await;
+        }
+    }
+
+    /// Returns whether all objects are applied.
+    async fn apply_stages(
+        &mut self,
+        objects: &[BuiltObject],
+        elsewhere: &BTreeMap<Stage, String>,
+    ) -> bool {
+        let mut later = objects;
+        for current in objects.chunk_by(|left, right| left.stage == right.stage) {
+            let stage = current[0].stage;
+            later = &later[current.len()..];
+            if let Some((_, task)) = elsewhere.range(..stage).next() {
+                self.findings.waiting = Some(task.clone());
+                return false;
             }
-            let later = objects.partition_point(|built| built.wave == wave);
-            let rest = objects.split_off(later);
-            for built in &objects {
+            if stage.wave > LAST_PASSIVE_WAVE && !self.await_companions() {
+                return false;
+            }
+            for built in current {
                 if self.must_stop() {
                     self.findings.waiting = Some("this member's lease to be held again".to_owned());
-                    return;
+                    return false;
                 }
                 self.apply_one(built).await;
             }
-            self.await_wave(&objects);
-            if !self.findings.forbidden.is_empty() {
-                self.find_forbidden(&rest).await;
+            self.await_stage(current);
+            let is_installed = || {
+                objects.iter().any(|it| {
+                    it.stage.wave > LAST_PASSIVE_WAVE && self.host.live.is_of(&it.id, self.key())
+                })
+            };
+            if self.findings.waiting.is_some()
+                || self.findings.is_outage
+                || (self.findings.has_refusals() && !is_installed())
+            {
+                if !self.findings.forbidden.is_empty() {
+                    self.find_forbidden(later).await;
+                }
+                return false;
             }
-            if !self.findings.is_empty() {
-                return;
-            }
-            objects = rest;
         }
-        if self.leave_namespaces().await {
-            self.prune(&kept).await;
-        }
+        self.findings.is_empty()
     }
 
     /// Notes the missing rights for later waves too, by a dry run, so that one change of the chart's values is enough.
@@ -168,45 +198,24 @@ impl Round<'_> {
     }
 
     /// Whether the workload must not run here any more, because the lease ended during this round.
-    fn must_stop(&self) -> bool {
+    pub(super) fn must_stop(&self) -> bool {
         self.verified.stops_with_lease() && !self.host.holds_lease()
     }
 
-    /// Scales and stops what exists, once for each decision. Nothing that is wrong with any object may hold this up.
-    async fn count_first(&mut self, objects: &[BuiltObject], absent: &[ObjectId]) {
-        // An object of this name may be another workload's.
-        let exists = |id: &ObjectId| self.inventory.objects.contains_key(id);
-        let decided = objects.iter().filter(|it| exists(&it.id));
-        let decided = decided.filter(|it| !self.record.objects.contains_key(&it.id));
-        for built in decided {
-            let Some(count) = &built.count else { continue };
-            let Count { path, replicas } = count;
-            let live = self.host.live.get(&built.id);
-            let is_other = |live: &Value| path.of(live).is_none_or(|found| found != replicas);
-            let Some(live) = live.filter(|live| is_other(live)) else {
-                continue;
-            };
-            if *replicas > 0 && (is_left_to_others(built, count, &live) || self.must_stop()) {
-                continue;
-            }
-            let objects = &self.host.objects;
-            let scaled = objects.scale(&built.id, &built.version, path, *replicas);
-            let scaled = scaled.await;
-            if let Err(error) = scaled {
-                self.findings.refuse(&built.id, &error);
-            }
-        }
-        let absent: BTreeSet<ObjectId> = absent.iter().filter(|id| exists(id)).cloned().collect();
-        if !absent.is_empty() {
-            self.remove_stopped(&absent).await;
-        }
-    }
-
     /// Removes what cannot be stopped otherwise, also if it existed before: nothing of the workload may run here.
-    async fn remove_stopped(&mut self, absent: &BTreeSet<ObjectId>) {
+    pub(super) async fn remove_stopped(&mut self, absent: &BTreeSet<ObjectId>) {
         let mut found = self.inventory.objects.clone();
         found.retain(|_, entry| !entry.made);
-        self.remove(absent, Keep::Nothing, BTreeMap::new(), true)
+        self.findings.waiting = self
+            .remove(
+                absent,
+                Terms {
+                    keep: Keep::Volumes,
+                    departure: Departure::Moved,
+                    heirs: BTreeMap::new(),
+                    moves: true,
+                },
+            )
             .await;
         found.retain(|id, _| !self.inventory.objects.contains_key(id));
         if found.is_empty() {
@@ -219,7 +228,12 @@ impl Round<'_> {
     }
 
     async fn apply_one(&mut self, built: &BuiltObject) {
+        if self.needs_failed(built) {
+            self.failed.insert(built.id.manifest());
+            return;
+        }
         if let Err(error) = self.try_apply(built).await {
+            self.failed.insert(built.id.manifest());
             self.record.objects.remove(&built.id);
             // The namespace may have been deleted under the workload.
             if error.lacks_namespace() {
@@ -232,7 +246,36 @@ impl Round<'_> {
         }
     }
 
+    /// Whether its pods would start without an object that could not be applied, or with outdated settings.
+    fn needs_failed(&self, built: &BuiltObject) -> bool {
+        if self.failed.is_empty() {
+            return false;
+        }
+        let needed = references(&Json::from(built.object.clone()));
+        needed.intersection(&self.failed).any(|failed| {
+            let is_setting = ["ConfigMap", "Secret"].contains(&failed.group_kind.kind.as_str());
+            is_setting
+                || !self
+                    .inventory
+                    .objects
+                    .keys()
+                    .any(|id| id.manifest() == *failed && self.host.live.is_of(id, self.key()))
+        })
+    }
+
+    /// How a task has ended here, which the ledger may not know yet.
+    fn end_of(&self, built: &BuiltObject) -> Option<End> {
+        self.host
+            .live
+            .end(&built.id)
+            .filter(|(_, manifest)| Some(*manifest) == built.task)
+            .map(|(end, _)| end)
+    }
+
     async fn try_apply(&mut self, built: &BuiltObject) -> Result<(), CallError> {
+        if self.end_of(built).is_some() {
+            return Ok(());
+        }
         let mut built = built.clone();
         if !built.shared && !self.inventory.objects.contains_key(&built.id) {
             self.admit_late(&mut built).await?;
@@ -246,7 +289,16 @@ impl Round<'_> {
             return Ok(());
         }
         if let Some(live) = &self.host.live.get(&built.id) {
-            leave_count(&mut built, live);
+            self.leave_count(&mut built, live);
+        }
+        if injected::has_placeholder(&built.id, &built.object) {
+            // Not from the watch: a stale object would let Hanse overwrite the injected value.
+            let found = self.host.objects.get(&built.id, &built.version).await?;
+            injected::keep(
+                &built.id,
+                &mut built.object,
+                &serde_json::to_value(found).unwrap_or_default(),
+            );
         }
         self.mark_as_found(&mut built);
         self.check_protected(&built).await?;
@@ -318,8 +370,10 @@ impl Round<'_> {
                 ..how.clone()
             },
         );
-        match objects.apply(id, version, object, &careful).await {
-            Err(CallError::Owned { managers, .. }) if managers.iter().all(|it| is_drift(it)) => {
+        let answer = match objects.apply(id, version, object, &careful).await {
+            Err(CallError::Owned { managers, message })
+                if managers.iter().all(|it| is_drift(it)) || injected::is_merged(id, &message) =>
+            {
                 objects.apply(id, version, object, &forced).await
             }
             Err(CallError::Owned { message, managers }) => Err(CallError::Owned {
@@ -327,81 +381,44 @@ impl Round<'_> {
                 managers,
             }),
             answer => answer,
+        };
+        match answer {
+            Err(error) => Err(self.diagnose(built, error).await),
+            applied => applied,
         }
     }
 
-    /// Whether the user wants an object that cannot be changed to be made again. What holds data or other objects never is.
-    pub(super) fn may_recreate(&self, built: &BuiltObject) -> bool {
-        const NEVER: [(&str, &str); 4] = [
-            ("", "PersistentVolumeClaim"),
-            ("", "PersistentVolume"),
-            ("", "Namespace"),
-            ("apiextensions.k8s.io", "CustomResourceDefinition"),
-        ];
-        let id = &built.id;
-        let made = self.inventory.objects.get(id).is_some_and(|it| it.made);
-        made && built.on_immutable == OnImmutable::Recreate
-            && !NEVER.iter().any(|(group, kind)| id.is(group, kind))
-    }
-
-    /// Deletes an object. When it is gone, the next round makes it again.
-    async fn recreate(&mut self, id: &ObjectId, version: &str) -> Result<(), CallError> {
-        let found = self.host.objects.get(id, version).await?;
-        if let Some(found) = found.filter(|found| found.metadata.deletion_timestamp.is_none()) {
-            self.host.objects.delete(id, version, &found).await?;
+    /// Notes the first object that the next stage has to wait for.
+    fn await_stage(&mut self, objects: &[BuiltObject]) {
+        if self.findings.waiting.is_none() {
+            self.findings.waiting = objects
+                .iter()
+                .find_map(|built| Some(format!("{} {}", built.id, self.why_awaited(built)?)));
         }
-        self.findings.waiting = Some(format!("{id} is deleted, to be made again"));
-        Ok(())
     }
 
-    /// Notes what has to be ready before the next wave: definitions, and what its author gave a wave.
-    fn await_wave(&mut self, objects: &[BuiltObject]) {
-        let rules = self.host.rules(self.key());
-        let awaited = objects.iter().filter(|built| {
-            built.awaited
-                || built
-                    .id
-                    .is("apiextensions.k8s.io", "CustomResourceDefinition")
-        });
-        let missing = awaited.filter_map(|built| {
-            let live = self.host.live.get(&built.id);
-            let health = live.map(|live| health::assess_awaited(&live, &rules));
-            match health {
-                Some(Health::Ready) => None,
-                Some(
-                    Health::Progressing { message }
-                    | Health::Refused { message }
-                    | Health::Failed { message },
-                ) => Some(format!("{} {message}", built.id)),
-                None => Some(format!("{} is not there yet", built.id)),
-            }
-        });
-        let missing = missing.into_iter().next();
-        let waiting = self.findings.waiting.take();
-        self.findings.waiting = waiting.or(missing);
-    }
-}
-
-/// Whether another controller decides the replicas of an object that should run.
-fn is_left_to_others(built: &BuiltObject, Count { path, .. }: &Count, live: &Value) -> bool {
-    let runs = path.of(live).is_none_or(|count| *count != 0);
-    scaled_by(live, path).is_some() || (built.autoscaled && runs)
-}
-
-/// Leaves the count of an object that runs to whoever decides it.
-pub(super) fn leave_count(built: &mut BuiltObject, live: &Value) {
-    let Some(count) = built.count.as_ref().filter(|count| count.replicas > 0) else {
-        return;
-    };
-    if !is_left_to_others(built, count, live) {
-        return;
-    }
-    let path = &count.path;
-    match path.of(live) {
-        // Nobody but Hanse has set it so far: a field that its only owner lets go of falls back to its default.
-        Some(found) if scaled_by(live, path).is_none() => {
-            path.set(&mut built.object, found.clone());
+    /// CRDs are awaited, and the objects that their author gave a wave or a step.
+    fn why_awaited(&self, built: &BuiltObject) -> Option<String> {
+        if self.failed.contains(&built.id.manifest()) {
+            return built.awaited.then(|| "could not be applied".to_owned());
         }
-        Some(_) | None => path.clear(&mut built.object),
+        if !(built.awaited
+            || built
+                .id
+                .is("apiextensions.k8s.io", "CustomResourceDefinition"))
+            || self.end_of(built) == Some(End::Completed)
+        {
+            return None;
+        }
+        let Some(live) = self.host.live.get(&built.id) else {
+            return Some("is not there yet".to_owned());
+        };
+        match health::assess_awaited(&live, &self.host.rules(self.key())) {
+            Health::Ready => (built.task.is_some() && built.stage.step > 0)
+                .then(|| "has not succeeded yet".to_owned()),
+            Health::Progressing { message }
+            | Health::Refused { message }
+            | Health::Failed { message } => Some(message),
+        }
     }
 }

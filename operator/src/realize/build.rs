@@ -3,18 +3,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
-    health::End,
+    health::{End, RUNS_ELSEWHERE},
     id::Digest,
     slice::AssignedPlacement,
     workload::{
-        Autoscaler, Manifest, OnImmutable, SERVER_ANNOTATIONS, SERVER_SET, ScalePath, ScaleTarget,
-        Share, Stop,
+        Autoscaler, Manifest, OnImmutable, SERVER_ANNOTATIONS, SERVER_SET, ScaleTarget, Share,
+        Stage, Stop, rename_subjects,
     },
 };
+use hanse_crds::names;
 use k8s_openapi::ByteString;
 use serde_json::{Map, Value, json};
 
-use super::{marks::Marks, object_id::ObjectId, verify::Verified};
+use super::{
+    guest,
+    marks::Marks,
+    object_id::ObjectId,
+    objects::{CLAIM_POLICY, Count},
+    verify::Verified,
+};
 
 /// A verified placement and its objects.
 pub(super) struct Built<'a> {
@@ -25,8 +32,8 @@ pub(super) struct Built<'a> {
     pub(super) absent: Vec<ObjectId>,
     /// The objects that have ended: they are not applied again, and stay if they are still there.
     pub(super) done: BTreeSet<ObjectId>,
-    /// What later waves wait for and this member does not run, by wave.
-    pub(super) elsewhere: BTreeMap<u8, String>,
+    /// The tasks that later stages wait for and this member does not run, in words.
+    pub(super) elsewhere: BTreeMap<Stage, String>,
 }
 
 /// One object as it is to be applied.
@@ -36,7 +43,9 @@ pub(super) struct BuiltObject {
     pub(super) id: ObjectId,
     /// The version it is written in, such as `v1`.
     pub(super) version: String,
-    pub(super) wave: u8,
+    pub(super) stage: Stage,
+    /// The hash of its manifest, if it can complete.
+    pub(super) task: Option<Digest>,
     /// Whether later waves wait until it is ready.
     pub(super) awaited: bool,
     /// What becomes of it if it cannot be changed.
@@ -52,13 +61,6 @@ pub(super) struct BuiltObject {
     pub(super) object: Value,
 }
 
-/// How many replicas an object has here, and where that is written in it.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct Count {
-    pub(super) path: ScalePath,
-    pub(super) replicas: u32,
-}
-
 /// The manifests with this host's namespace, Hanse's marks and the replicas placed here; nothing runs if the workload is
 /// suspended or only ready to take over.
 pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
@@ -71,7 +73,7 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
         if verified.is_guest() && is_namespace_of(manifest, &verified) {
             continue;
         }
-        let is_awaited = manifest.is_awaited() && id.is("batch", "Job");
+        let is_awaited = manifest.must_succeed();
         match end(verified.placement(), written) {
             Some(End::Completed) => {
                 done.insert(id);
@@ -80,7 +82,7 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
             Some(End::Failed { message }) => {
                 if is_awaited {
                     let what = format!("{id} to be changed: it {message}");
-                    elsewhere.insert(manifest.wave(), what);
+                    elsewhere.insert(manifest.stage(), what);
                 }
                 done.insert(id);
                 continue;
@@ -89,8 +91,8 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
         }
         if !verified.share().runs_task(&manifest.id()) {
             if is_awaited {
-                let what = format!("{id} to succeed in the member that runs it");
-                elsewhere.insert(manifest.wave(), what);
+                let what = format!("{id} {RUNS_ELSEWHERE}");
+                elsewhere.insert(manifest.stage(), what);
             }
             continue;
         }
@@ -100,9 +102,14 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
             absent.push(id);
             continue;
         }
-        objects.push(built_object(&verified, manifest, id, stop));
+        let mut built = built_object(&verified, manifest, id, stop);
+        if manifest.can_complete() {
+            built.task = Some(written.digest());
+            built.object["metadata"]["annotations"][names::MANIFEST_ANNOTATION] = json!(built.task);
+        }
+        objects.push(built);
     }
-    objects.sort_by_key(|built| built.wave);
+    objects.sort_by_key(|built| built.stage);
     Built {
         verified,
         objects,
@@ -142,17 +149,35 @@ fn built_object(
     let placement = verified.placement();
     let target = ScaleTarget::Object(manifest.id());
     let idle = verified.is_idle();
-    let count = manifest.scale_path().map(|path| Count {
-        path,
-        replicas: match stop {
-            Some(_) if idle => 0,
-            Some(_) | None => verified.share().of(&target),
-        },
+    let count = manifest.scale_path().map(|path| {
+        let replicas = if idle && stop.is_some() {
+            0
+        } else {
+            verified.share().of(&target)
+        };
+        let is_partial = replicas == 0 || replicas < verified.spec().counts().of(&target);
+        Count {
+            path,
+            replicas,
+            is_partial,
+        }
     });
     let mut object = Value::from(manifest.object());
-    if let Some(Count { path, replicas }) = &count {
-        path.set(&mut object, json!(replicas));
+    if let Some(count) = &count {
+        count.path.set(&mut object, json!(count.replicas));
+        if count.is_partial && object["spec"][CLAIM_POLICY]["whenScaled"] == "Delete" {
+            object["spec"][CLAIM_POLICY]["whenScaled"] = json!("Retain");
+        }
     }
+    if id.is("rbac.authorization.k8s.io", "RoleBinding") {
+        rename_subjects(
+            &mut object,
+            verified.key().namespace.as_str(),
+            &id.namespace,
+        );
+    }
+    guest::add_limits(&mut object, &id.group_kind(), &verified.consent().limits);
+    pause_keda(&mut object, verified, manifest);
     set_part(&mut object, verified, manifest);
     if let Some(fence) = verified.fence() {
         manifest.add_fence(&mut object, fence.image, &fence.key, verified.key());
@@ -178,14 +203,27 @@ fn built_object(
         &id.namespace,
         &Marks::of(verified.key(), placement.epoch),
     );
+    // KEDA would start its target again after the end of a lease.
+    let stop = if id.group_kind().is_keda_scaler() {
+        Some(Stop::Delete)
+    } else {
+        stop
+    };
     let version = manifest.api_version.rsplit('/').next().unwrap_or_default();
     BuiltObject {
         version: version.to_owned(),
-        wave: manifest.wave(),
+        stage: manifest.stage(),
+        task: None,
         awaited: manifest.is_awaited(),
         on_immutable: verified.spec().on_immutable_of(manifest),
         shared: false,
-        autoscaled: verified.spec().autoscaler_of(&manifest.id()).is_some(),
+        autoscaled: count.is_some()
+            && verified.spec().manifests.iter().any(|it| {
+                verified
+                    .spec()
+                    .scale_target(it)
+                    .is_some_and(|it| it == manifest.id())
+            }),
         count,
         stop: stop.filter(|stop| verified.stops_with_lease() && *stop != Stop::Nothing),
         object,
@@ -197,6 +235,9 @@ fn built_object(
 fn leave_to_controllers(object: &mut Value) {
     if let Some(fields) = object.as_object_mut() {
         fields.remove("status");
+        if fields.get("aggregationRule").is_some_and(Value::is_object) {
+            fields.remove("rules");
+        }
     }
     entry(object, "metadata").retain(|name, _| !SERVER_SET.contains(&name.as_str()));
     let annotations = object.pointer_mut("/metadata/annotations");
@@ -217,7 +258,7 @@ fn set_part(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) {
     }
 }
 
-/// The limits of an autoscaler here. It has at least one replica, also where it has none to scale and is idle.
+/// The limits of an autoscaler here. The minimum is at least 1, unless its author lets it scale to zero.
 fn set_limits(object: &mut Value, share: &Share, autoscaler: &Autoscaler) {
     let least = share
         .of(&ScaleTarget::Object(autoscaler.target.clone()))
@@ -226,8 +267,44 @@ fn set_limits(object: &mut Value, share: &Share, autoscaler: &Autoscaler) {
         .of(&ScaleTarget::Limit(autoscaler.id.clone()))
         .max(least);
     let spec = entry(object, "spec");
-    spec.insert("minReplicas".into(), json!(least));
-    spec.insert("maxReplicas".into(), json!(most));
+    let Some([min, max]) = autoscaler.id.group_kind.limit_fields() else {
+        return;
+    };
+    let scales_to_zero = spec
+        .get(min)
+        .map_or_else(|| autoscaler.id.group_kind.is_keda_scaler(), |it| *it == 0);
+    if least > 1 || !scales_to_zero {
+        spec.insert(min.into(), json!(least));
+    }
+    spec.insert(max.into(), json!(most));
+    if let Some(fallback) = object.pointer_mut("/spec/fallback/replicas")
+        && fallback.as_u64() > Some(most.into())
+    {
+        *fallback = json!(most);
+    }
+}
+
+/// Pauses a scaler of KEDA whose target must not run here. Unlike an HPA, KEDA scales up from zero.
+fn pause_keda(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) {
+    if !manifest.group_kind().is_keda_scaler() {
+        return;
+    }
+    let target = verified
+        .spec()
+        .scale_target(manifest)
+        .map(ScaleTarget::Object);
+    let has_none = |share: &Share| target.as_ref().is_some_and(|it| share.of(it) == 0);
+    // A manifest may say `replicas: 0` to leave the start to KEDA.
+    let is_elsewhere = has_none(verified.share()) && !has_none(&verified.spec().counts());
+    let is_scaled_to_zero =
+        verified.spec().placement.replicas == Some(0) && verified.share().total() == 0;
+    if verified.is_idle() || is_elsewhere || is_scaled_to_zero {
+        let annotations = &mut object["metadata"]["annotations"];
+        match manifest.kind.as_str() {
+            "ScaledJob" => set(annotations, "autoscaling.keda.sh/paused", "true"),
+            _ => set(annotations, "autoscaling.keda.sh/paused-replicas", "0"),
+        }
+    }
 }
 
 /// Gives an object without labels those of its pods. The API server does so for these kinds, but not where Hanse's own label is.
@@ -441,7 +518,7 @@ mod tests {
             let built = built_for(case);
             let ids = built.objects.iter().map(|it| it.id.to_string());
             let elsewhere = built.elsewhere.iter();
-            let elsewhere = elsewhere.map(|(wave, id)| format!("{wave} {id}"));
+            let elsewhere = elsewhere.map(|(stage, id)| format!("{} {id}", stage.wave));
             (
                 ids.collect::<Vec<_>>().join(", "),
                 elsewhere.collect::<Vec<_>>().join(", "),

@@ -35,7 +35,9 @@ pub(super) struct Findings {
     /// Whether the same calls may succeed without any change.
     pub(super) transient: bool,
     /// Whether the API server is the cause, and neither the workload nor a webhook.
-    is_outage: bool,
+    pub(super) is_outage: bool,
+    /// Objects that left the list and are still there, in words. They do not keep the placement from being ready.
+    pub(super) lingering: Vec<String>,
     /// What is said of objects that others change again and again, and how long each waits until it is set back.
     pub(super) contested: Vec<(String, Duration)>,
     /// What the next step waits for.
@@ -61,26 +63,30 @@ impl Findings {
             self.waiting = Some(what.to_owned());
             return;
         }
+        if let CallError::Throttled = error {
+            self.transient = true;
+            self.waiting = Some(error.to_string());
+            return;
+        }
         let is_webhook = matches!(error, CallError::Webhook { .. });
         self.transient |= error.is_transient();
         self.is_outage |= error.is_transient() && !is_webhook;
         self.refused.push(format!("{subject}: {error}"));
     }
 
-    /// Puts into the report what was found. Returns whether that is why the placement is not ready.
-    pub(super) fn explain(&self, report: &mut PlacementReport) -> bool {
+    /// Puts into the report what was found.
+    pub(super) fn explain(&self, report: &mut PlacementReport) {
         // What waits for a task that has failed waits for a change of it.
         let has_failed = report.phase == PlacementPhase::Failed && !self.has_refusals();
         if let Some(message) = self.words().filter(|_| !has_failed) {
             report.phase = self.phase();
             report.message = bounded(&message);
-            return true;
+            return;
         }
         if report.message.is_empty() {
             let contested = self.contested.iter().map(|(words, _)| words.as_str());
             report.message = bounded(&contested.collect::<Vec<_>>().join("; "));
         }
-        false
     }
 
     /// What is wrong or waited for, in one line; `None` if everything is done.
@@ -110,7 +116,7 @@ impl Findings {
             Next::After(RIGHTS_AGAIN)
         } else if self.has_refusals() {
             Next::After(APPLY_AGAIN)
-        } else if self.waiting.is_some() {
+        } else if self.waiting.is_some() || !self.lingering.is_empty() {
             Next::After(WATCH_FAILED)
         } else if let Some(wait) = set_back.or_else(|| asks_again.then_some(ASK_AFTER)) {
             Next::After(wait)

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
+    autoscalers::Autoscalers,
     contest::Contests,
     host::Host,
     inventory::{self, Inventory},
@@ -20,6 +21,7 @@ use super::{
     metrics::RealizeMetrics,
     namespace::Namespaces,
     objects::Objects,
+    pod_lists::PodLists,
     waits::Waits,
 };
 use crate::{
@@ -56,6 +58,9 @@ pub async fn run(
         live: Live::new(cluster.client.clone(), agenda.clone(), stop.clone()),
         waits: Waits::new(cluster.client.clone(), agenda.clone(), stop.clone()),
         namespaces: Namespaces::default(),
+        agenda: agenda.clone(),
+        autoscalers: Autoscalers::default(),
+        pods: PodLists::default(),
         inventories: Mutex::default(),
         unlisted: OnceCell::new(),
         applied: Mutex::default(),
@@ -93,7 +98,7 @@ impl Host {
             return;
         };
         let round = |key| {
-            self.cluster.backlog.is(agenda.waiting());
+            self.cluster.backlog.is(agenda.waiting_first());
             self.round(key)
         };
         tokio::join!(
@@ -102,6 +107,11 @@ impl Host {
             stop.run_until_cancelled(self.follow_terms(agenda)),
             stop.run_until_cancelled(self.follow_lease(agenda)),
             stop.run_until_cancelled(self.answer_trials()),
+            stop.run_until_cancelled(self.autoscalers.follow(
+                &self.cluster.client,
+                &self.live,
+                stop
+            )),
             stop.run_until_cancelled(self.ask_about_strays()),
         );
     }
@@ -143,11 +153,11 @@ impl Host {
             }
             // Workloads whose row is gone are marked too: their round drops their report and deletes nothing.
             if let Some(last) = &last {
-                agenda.mark_all(slice.changed_here(last).cloned());
+                agenda.mark_first(slice.changed_here(last).cloned());
                 self.forget_reports(&slice, slice.changed_here(last));
             } else {
                 let here = slice.placements.keys().chain(slice.removals.keys());
-                agenda.mark_all(here.cloned());
+                agenda.mark_first(here.cloned());
             }
             last = Some(slice);
         }

@@ -1,8 +1,12 @@
 //! What a guest's namespace has besides the guest's own objects: limits that the host's owner sets, in each namespace that Hanse makes.
 
-use std::fmt::Debug;
+use std::{collections::BTreeMap, fmt::Debug};
 
-use hanse_core::grant::{Consent, Egress, GuestLimits};
+use hanse_core::{
+    capacity::thousandths,
+    grant::{Consent, Egress, GuestLimits},
+    workload::GroupKind,
+};
 use k8s_openapi::{
     NamespaceResourceScope,
     api::{
@@ -52,11 +56,7 @@ impl Limits {
         let is_limited = !quota.is_empty();
         Self {
             quota: is_limited.then(|| json!({"hard": quota})),
-            // A quota of requests refuses pods that request nothing.
-            defaults: is_limited.then(|| {
-                let requests = json!({"cpu": "100m", "memory": "200Mi"});
-                json!({"limits": [{"type": "Container", "defaultRequest": requests}]})
-            }),
+            defaults: container_defaults(quota),
             egress: (*egress == Egress::Public).then(|| public_only(operators)),
         }
     }
@@ -67,6 +67,62 @@ impl Limits {
         keep::<LimitRange>(client, namespace, self.defaults.as_ref()).await?;
         keep::<ResourceQuota>(client, namespace, self.quota.as_ref()).await?;
         keep::<NetworkPolicy>(client, namespace, self.egress.as_ref()).await
+    }
+}
+
+/// The resources for which a quota refuses containers that name no amount, each with its default request and its default limit.
+const DEFAULTS: [(&str, &str, &str); 2] = [("cpu", "100m", "250m"), ("memory", "200Mi", "256Mi")];
+
+/// The `spec` of a `LimitRange` under which such containers start; `None` if the quota needs none.
+fn container_defaults(quota: &BTreeMap<String, String>) -> Option<Value> {
+    let mut defaults = json!({"type": "Container"});
+    for (resource, request, limit) in DEFAULTS {
+        let has = |prefix: &str| quota.contains_key(&format!("{prefix}{resource}"));
+        if has("") || has("requests.") || has("limits.") {
+            defaults["defaultRequest"][resource] = json!(request);
+        }
+        if has("limits.") {
+            defaults["default"][resource] = json!(limit);
+        }
+    }
+    defaults
+        .get("defaultRequest")
+        .is_some()
+        .then(|| json!({"limits": [defaults]}))
+}
+
+/// Under a quota of limits, gives a container that requests more than the default limit its request as its limit. It would be invalid otherwise.
+pub(super) fn add_limits(
+    object: &mut Value,
+    kind: &GroupKind,
+    GuestLimits { quota, .. }: &GuestLimits,
+) {
+    let Some(pod) = kind
+        .pod_pointer()
+        .filter(|_| !quota.is_empty())
+        .and_then(|it| object.pointer_mut(it))
+        .and_then(Value::as_object_mut)
+    else {
+        return;
+    };
+    let lists = pod
+        .iter_mut()
+        .filter(|(field, _)| ["containers", "initContainers"].contains(&field.as_str()));
+    let containers = lists.filter_map(|(_, list)| list.as_array_mut()).flatten();
+    for resources in containers.filter_map(|it| it.get_mut("resources")) {
+        for (resource, _, limit) in DEFAULTS {
+            let request = resources["requests"][resource].clone();
+            let is_unlimited = resources["limits"].is_null()
+                || resources["limits"]
+                    .as_object()
+                    .is_some_and(|it| !it.contains_key(resource));
+            if is_unlimited
+                && quota.contains_key(&format!("limits.{resource}"))
+                && thousandths(request.to_string().trim_matches('"')) > thousandths(limit)
+            {
+                resources["limits"][resource] = request;
+            }
+        }
     }
 }
 
@@ -95,6 +151,13 @@ where
 /// Pods reach one another, any DNS server, the operators that their fences ask, and public addresses.
 fn public_only(operators: &str) -> Value {
     let dns = ["UDP", "TCP"].map(|protocol| json!({"protocol": protocol, "port": 53}));
+    // A policy names the port of the pod, not of the Service. CoreDNS has these on OpenShift and Gardener.
+    let ports = [5353, 8053]
+        .map(|port| ["UDP", "TCP"].map(|protocol| json!({"protocol": protocol, "port": port})))
+        .concat();
+    let namespaces = json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["kube-system", "openshift-dns"]});
+    let unprivileged_dns =
+        json!({"to": [{"namespaceSelector": {"matchExpressions": [namespaces]}}], "ports": ports});
     // By the namespace alone: the labels of the operators' pods depend on the release, and those of standbys are others.
     let of_operators = json!({
         "to": [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": operators}}}],
@@ -106,7 +169,7 @@ fn public_only(operators: &str) -> Value {
     ];
     json!({
         "podSelector": {}, "policyTypes": ["Egress"],
-        "egress": [{"to": [{"podSelector": {}}]}, of_operators, {"ports": dns}, {"to": public}],
+        "egress": [{"to": [{"podSelector": {}}]}, of_operators, {"ports": dns}, unprivileged_dns, {"to": public}],
     })
 }
 

@@ -1,6 +1,9 @@
 //! The state of a host: what its rounds share, and what it reports.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use hanse_core::{
     command::Command,
@@ -14,20 +17,23 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::{
+    autoscalers::Autoscalers,
     contest::Contests,
     inventory::{self, Inventory},
     live::Live,
     marked,
     metrics::RealizeMetrics,
     namespace::Namespaces,
+    object_id::ObjectId,
     objects::Objects,
+    pod_lists::PodLists,
     record::Record,
     verify::Verified,
     waits::Waits,
 };
 use crate::{
     authors::Authors,
-    cluster::{CallError, Cluster},
+    cluster::{CallError, Cluster, agenda::Agenda},
     observe::Terms,
     uplink::Uplink,
 };
@@ -41,6 +47,9 @@ pub(super) struct Host {
     pub(super) objects: Objects,
     pub(super) live: Live,
     pub(super) waits: Waits,
+    pub(super) agenda: Agenda<WorkloadKey>,
+    pub(super) autoscalers: Autoscalers,
+    pub(super) pods: PodLists,
     pub(super) namespaces: Namespaces,
     /// The inventories of what this process or an earlier one applied here.
     pub(super) inventories: Mutex<BTreeMap<WorkloadKey, Inventory>>,
@@ -144,8 +153,16 @@ impl Host {
         Ok(found)
     }
 
-    /// The objects that other workloads of the same tenant want here.
-    pub(super) fn heirs(&self, key: &WorkloadKey) -> BTreeMap<ManifestId, WorkloadKey> {
+    /// The objects among `ids` that other workloads of the same tenant want here.
+    pub(super) fn heirs(
+        &self,
+        key: &WorkloadKey,
+        ids: &BTreeSet<ObjectId>,
+    ) -> BTreeMap<ManifestId, WorkloadKey> {
+        if ids.is_empty() {
+            return BTreeMap::new();
+        }
+        let wanted: BTreeSet<_> = ids.iter().map(ObjectId::manifest).collect();
         let slice = self.slice();
         let placements = slice.iter().flat_map(|slice| &slice.placements);
         let others = placements.filter(|(other, _)| {
@@ -153,8 +170,11 @@ impl Host {
         });
         let mut heirs = BTreeMap::new();
         for (other, placement) in others {
-            if let Ok(Command::PutWorkload { spec, .. }) = placement.proof.read() {
-                let manifests = spec.manifests.iter();
+            // Searching the text is far cheaper than parsing it.
+            if ids.iter().any(|id| placement.proof.body.contains(&id.name))
+                && let Ok(Command::PutWorkload { spec, .. }) = placement.proof.read()
+            {
+                let manifests = spec.manifests.iter().filter(|it| wanted.contains(&it.id()));
                 heirs.extend(manifests.map(|manifest| (manifest.id(), other.clone())));
             }
         }

@@ -11,9 +11,9 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
-    id::{Epoch, FederationId, PublicKey, WorkloadKey},
+    id::{Epoch, FederationId, Generation, PublicKey, WorkloadKey},
     slice::FederationView,
-    workload::{GroupKind, ScalePath, Stop},
+    workload::{Bundle, GroupKind, ScalePath, Stop},
 };
 use hanse_crds::names;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -46,6 +46,15 @@ pub(super) struct Inventory {
     /// made.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) stopped: BTreeSet<ObjectId>,
+    /// The objects with claim templates whose replicas run in another host.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) elsewhere: BTreeSet<ObjectId>,
+    /// Claims that existed when the workload started here, each with the generation in which that is reported.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) old_claims: BTreeMap<String, Generation>,
+    /// The ties of the workload, which its removal needs too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) bundle: Option<Box<Bundle>>,
     /// The namespace that Hanse made for a guest, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) made_namespace: Option<String>,

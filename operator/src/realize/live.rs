@@ -26,14 +26,12 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
-    marks::workload_of,
-    object_id::ObjectId,
-    objects::served_in_any_version,
-    owned::{fingerprint, light},
+    marks::workload_of, object_id::ObjectId, objects::served_in_any_version, owned::light,
 };
 use crate::cluster::{
     Failures,
     agenda::{Agenda, backoff},
+    restarting, watching,
 };
 
 /// Cheap to clone; all clones share one state.
@@ -45,7 +43,7 @@ pub(super) struct Live {
     objects: Arc<Mutex<BTreeMap<ObjectId, (WorkloadKey, Option<Seen>)>>>,
     watched: Arc<Mutex<BTreeSet<GroupKind>>>,
     /// The objects that were seen to have ended by themselves. A Job can be deleted by its time to live before a round sees it.
-    /// Each with the fingerprint that it had: another object may have taken its name.
+    /// Each with the hash of its manifest: another object may have taken its name.
     ended: Arc<Mutex<BTreeMap<ObjectId, (End, Digest)>>>,
     stop: CancellationToken,
 }
@@ -118,11 +116,16 @@ impl Live {
         self.ended.lock().contains_key(id)
     }
 
-    /// How the object that was applied with this fingerprint has ended, even if it is gone.
-    pub(super) fn end(&self, id: &ObjectId, applied: &Digest) -> Option<End> {
-        let ended = self.ended.lock();
-        let (end, of) = ended.get(id)?;
-        (of == applied).then(|| end.clone())
+    /// How the newest object of this id has ended, even if it is gone, with the hash of its manifest.
+    pub(super) fn end(&self, id: &ObjectId) -> Option<(End, Digest)> {
+        self.ended.lock().get(id).cloned()
+    }
+
+    /// Marks the workload of an object for a round.
+    pub(super) fn mark(&self, id: &ObjectId) {
+        if let Some((key, _)) = self.objects.lock().get(id) {
+            self.agenda.mark(key.clone());
+        }
     }
 
     /// Forgets that these objects have ended: they are no longer wanted.
@@ -143,7 +146,10 @@ impl Live {
                 let live = self.clone();
                 tokio::spawn(async move {
                     let stop = live.stop.clone();
-                    stop.run_until_cancelled(live.keep(kind, version)).await;
+                    stop.run_until_cancelled(restarting(|| {
+                        live.keep(kind.clone(), version.clone())
+                    }))
+                    .await;
                 });
             }
         }
@@ -170,7 +176,7 @@ impl Live {
     async fn follow(&self, kind: &GroupKind, resource: &ApiResource) -> bool {
         let version = &resource.version;
         let api: Api<DynamicObject> = Api::all_with(self.client.clone(), resource);
-        let marked = watcher::Config::default().labels(names::WORKLOAD_LABEL);
+        let marked = watching().labels(names::WORKLOAD_LABEL);
         let events = watcher(api, marked).default_backoff();
         pin_mut!(events);
         let (mut listed, mut was_served) = (BTreeSet::new(), false);
@@ -222,9 +228,16 @@ impl Live {
             return false;
         }
         match health::end(value) {
+            // A task that is being removed was forgotten on purpose.
+            Some(_) if value["metadata"]["deletionTimestamp"].is_string() => None,
             Some(end) => {
-                let ended = (end, fingerprint(value));
-                self.ended.lock().insert(id.clone(), ended)
+                let manifest =
+                    value["metadata"]["annotations"][names::MANIFEST_ANNOTATION].as_str();
+                // A task from an older operator gets its hash when it is applied again.
+                let manifest = manifest
+                    .and_then(|it| it.parse().ok())
+                    .unwrap_or(Digest([0; 32]));
+                self.ended.lock().insert(id.clone(), (end, manifest))
             }
             None => self.ended.lock().remove(id),
         };

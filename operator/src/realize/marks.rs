@@ -18,7 +18,9 @@ pub(super) const LABELS: [&str; 4] = [
 ];
 
 /// The keys of all annotations that Hanse adds.
-pub(super) const ANNOTATIONS: [&str; 3] = [
+pub(super) const ANNOTATIONS: [&str; 5] = [
+    names::MANIFEST_ANNOTATION,
+    names::PULL_SECRETS_ANNOTATION,
     names::WORKLOAD_ANNOTATION,
     names::EPOCH_ANNOTATION,
     names::ADOPTED_ANNOTATION,

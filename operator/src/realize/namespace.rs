@@ -145,9 +145,9 @@ async fn make_plain(client: &Client, name: &str) -> Result<(), CallError> {
 }
 
 /// Notes that something in a namespace made for a guest stays without its workload.
-pub(super) async fn keep(cluster: &Cluster, name: &str) -> Result<(), CallError> {
+pub(super) async fn keep(client: &Client, name: &str) -> Result<(), CallError> {
     let patch = json!({"metadata": {"annotations": {names::KEEPS_ANNOTATION: names::TRUE}}});
-    let (api, merging, patch) = (api(&cluster.client), merging(), Patch::Merge(&patch));
+    let (api, merging, patch) = (api(client), merging(), Patch::Merge(&patch));
     let kept = api.patch_metadata(name, &merging, &patch);
     optional(kept).await.map(drop)
 }

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::{marks, object_id::ObjectId};
-use crate::cluster::{CallError, bounded, merging, optional};
+use crate::cluster::{CallError, bounded, creating, merging, optional};
 
 /// A kind as this API server serves it.
 #[derive(Clone)]
@@ -31,6 +31,18 @@ pub(super) struct Kind {
 
 /// What [`names::ADOPTED_ANNOTATION`] says of an object that was taken over, and then given to another workload.
 pub(super) const HANDED_OVER: &str = "handed-over";
+
+/// The field of a `StatefulSet` by which Kubernetes deletes its claims.
+pub(super) const CLAIM_POLICY: &str = "persistentVolumeClaimRetentionPolicy";
+
+/// How many replicas an object has here, and where that is written in it.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Count {
+    pub(super) path: ScalePath,
+    pub(super) replicas: u32,
+    /// Whether it is stopped, or other hosts run some of its replicas. Then scaling down must delete no claim.
+    pub(super) is_partial: bool,
+}
 
 /// The objects of one page of a list.
 const PAGE: u32 = 500;
@@ -245,16 +257,38 @@ impl Objects {
         self.merge(id, version, &marks).await
     }
 
-    /// Sets the replicas of an object, which it has at `path`, and nothing else: what has to happen at once, whatever else is wrong with it.
+    /// A dry run of creating the object. `Conflict` means that it is valid, and exists.
+    pub(super) async fn try_create(
+        &self,
+        id: &ObjectId,
+        version: &str,
+        object: &Value,
+    ) -> Result<(), CallError> {
+        let object =
+            serde_json::from_value(object.clone()).map_err(|error| CallError::Refused {
+                code: 400,
+                message: error.to_string(),
+            })?;
+        let mut dry_run = creating();
+        dry_run.dry_run = true;
+        bounded(self.api(id, version).await?.create(&dry_run, &object))
+            .await
+            .map(drop)
+    }
+
+    /// Sets the replicas of an object at once, whatever else is wrong with it.
     pub(super) async fn scale(
         &self,
         id: &ObjectId,
         version: &str,
-        path: &ScalePath,
-        replicas: u32,
+        count: &Count,
     ) -> Result<(), CallError> {
         let mut patch = json!({});
-        path.set(&mut patch, json!(replicas));
+        count.path.set(&mut patch, json!(count.replicas));
+        // Also for the StatefulSets of other groups, such as OpenKruise's. An API server drops the field where it is unknown.
+        if count.is_partial && id.kind == "StatefulSet" {
+            patch["spec"][CLAIM_POLICY] = json!({"whenScaled": "Retain"});
+        }
         self.merge(id, version, &patch).await
     }
 

@@ -78,6 +78,17 @@ pub(super) fn is_drift(manager: &str) -> bool {
         || verb.is_some_and(|verb| VERBS.contains(&verb))
 }
 
+/// Whether Hanse owns a field, which is a JSON pointer in `FieldsV1`.
+pub(super) fn is_applied(object: &Value, field: &str) -> bool {
+    managers(object)
+        .any(|it| it["manager"] == names::FIELD_MANAGER && it["fieldsV1"].pointer(field).is_some())
+}
+
+/// Whether only other managers own it.
+pub(super) fn is_taken_over(object: &Value, field: &str) -> bool {
+    !is_applied(object, field) && managers(object).any(|it| it["fieldsV1"].pointer(field).is_some())
+}
+
 fn managers(object: &Value) -> impl Iterator<Item = &Value> {
     let entries = object.pointer("/metadata/managedFields");
     entries.and_then(Value::as_array).into_iter().flatten()

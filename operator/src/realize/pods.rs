@@ -1,26 +1,19 @@
-//! What the pods of a workload say, where its objects are not ready for longer than usual.
-//!
-//! A controller says how many of its pods are ready, and its pods say why they are not. Pods are not watched for this: those of a
-//! workload that is not ready are listed, a few of them, as long as it lasts.
+//! Why the pods of a workload do not start. A controller only says how many are ready.
 
 use std::time::Duration;
 
 use hanse_core::{
-    health::{Health, bounded, labels_of_pods, pods_say},
+    health::{Health, bounded, is_starting_job, labels_of_pods},
     id::WorkloadKey,
     slice::{PlacementPhase, PlacementReport},
 };
-use kube::api::ListParams;
+use serde_json::Value;
 use tokio::time::Instant;
-use tracing::debug;
 
 use super::{host::Host, inventory::Inventory};
 
 /// For how long objects may be not ready before their pods are asked, and how often they are asked then.
 pub(super) const ASK_AFTER: Duration = Duration::from_secs(5);
-
-/// The most pods that are asked of one object. Those of one template have mostly one reason.
-const PODS: u32 = 20;
 
 /// The most objects of a workload whose pods are asked in one round.
 const OBJECTS: usize = 3;
@@ -40,40 +33,41 @@ impl Host {
         let now = Instant::now();
         let since = *self.unready_since.lock().entry(key.clone()).or_insert(now);
         if now.duration_since(since) >= ASK_AFTER
-            && let Some(words) = self.words_of(key, unready).await
+            && let Some(words) = self.words_of(&unready).await
         {
             report.message = bounded(&format!("{}; {words}", report.message));
         }
         true
     }
 
-    /// The namespaces and labels of the pods of its objects that are not ready.
-    fn unready(&self, key: &WorkloadKey) -> Vec<(String, String)> {
+    /// The objects of a workload whose pods are not ready.
+    fn unready(&self, key: &WorkloadKey) -> Vec<Value> {
         let rules = self.rules(key);
         let ids = self.inventories.lock().get(key).map(Inventory::marked);
-        let unready = ids.into_iter().flatten().filter_map(|(id, _)| {
-            let live = self.live.get(&id)?;
-            let is_ready = rules.assess(&live) == Health::Ready;
-            let labels = labels_of_pods(&live).filter(|_| !is_ready)?;
-            Some((id.namespace, labels))
-        });
-        unready.take(OBJECTS).collect()
+        let objects = ids
+            .into_iter()
+            .flatten()
+            .filter_map(|(id, _)| self.live.get(&id));
+        objects
+            .filter(|it| {
+                labels_of_pods(it).is_some()
+                    && (is_starting_job(it) || rules.assess(it) != Health::Ready)
+            })
+            .take(OBJECTS)
+            .collect()
     }
 
-    /// What the first of these pods say that say anything.
-    async fn words_of(&self, key: &WorkloadKey, pods: Vec<(String, String)>) -> Option<String> {
-        for (namespace, labels) in pods {
-            let which = ListParams::default().labels(&labels).limit(PODS);
-            match self.objects.pods(&namespace, &which).await {
-                Ok(pods) => {
-                    let words = pods_say(&pods);
-                    if words.is_some() {
-                        return words;
-                    }
-                }
-                Err(error) => debug!(workload = %key, %error, "cannot ask its pods"),
-            }
-        }
-        None
+    /// The first reason that the pods of these objects give.
+    async fn words_of(&self, objects: &[Value]) -> Option<String> {
+        let pods = self
+            .pods
+            .of(
+                &self.objects.client,
+                objects.first()?["metadata"]["namespace"].as_str()?,
+            )
+            .await?;
+        objects
+            .iter()
+            .find_map(|it| pods.trouble(&labels_of_pods(it)?, it["metadata"]["uid"].as_str()?))
     }
 }

@@ -7,6 +7,7 @@ use hanse_core::{
     slice::AssignedPlacement,
     workload::Share,
 };
+use tokio::time::Instant;
 
 use super::object_id::ObjectId;
 
@@ -21,6 +22,8 @@ pub(super) struct Record {
     pub(super) prepared: bool,
     /// Objects that are no longer part of the workload and stay, each with the reason.
     pub(super) left: Vec<String>,
+    /// When this process first saw the decision.
+    pub(super) since: Instant,
 }
 
 impl Record {
@@ -33,6 +36,7 @@ impl Record {
             objects: BTreeMap::new(),
             prepared: false,
             left: Vec::new(),
+            since: Instant::now(),
         }
     }
 

@@ -8,14 +8,15 @@ use hanse_core::{
     health::{labels_of_pods, runs_any},
     id::WorkloadKey,
     state::Keep,
-    workload::{Manifest, ManifestId, Stop},
+    workload::{Departure, Manifest, ManifestId, Stop},
 };
 use kube::api::{DynamicObject, ListParams};
 
 use super::{
-    apply::Round,
+    claims,
     inventory::{Entry, Inventory},
     marks::workload_of,
+    namespace,
     object_id::ObjectId,
     objects::Objects,
     stop::Running,
@@ -42,9 +43,9 @@ enum Fate {
     Left(String),
 }
 
-/// What is removed, and how.
-pub(super) struct Removing<'a> {
-    pub(super) key: &'a WorkloadKey,
+/// How objects are removed.
+pub(super) struct Terms {
+    pub(super) departure: Departure,
     pub(super) keep: Keep,
     /// The objects that another workload of the same tenant wants here: it gets them as they are.
     pub(super) heirs: BTreeMap<ManifestId, WorkloadKey>,
@@ -55,7 +56,8 @@ pub(super) struct Removing<'a> {
 /// Removes `ids`, and takes those that are gone or left behind out of `inventory`.
 pub(super) async fn remove(
     objects: &Objects,
-    removing: &Removing<'_>,
+    key: &WorkloadKey,
+    terms: &Terms,
     inventory: &mut Inventory,
     ids: &BTreeSet<ObjectId>,
 ) -> Result<Removal, CallError> {
@@ -67,7 +69,8 @@ pub(super) async fn remove(
     let mut removal = Removal::default();
     for wave in waves.into_values().rev() {
         for (id, entry) in wave {
-            match remove_one(objects, removing, &id, &entry).await? {
+            let is_guest = inventory.made_namespace.as_ref() == Some(&id.namespace);
+            match remove_one(objects, key, terms, &id, &entry, is_guest).await? {
                 Fate::Going(why) => {
                     removal.pending.push(format!("{id} {why}"));
                     continue;
@@ -84,88 +87,21 @@ pub(super) async fn remove(
     Ok(removal)
 }
 
-impl Round<'_> {
-    /// Removes the objects that the inventory names, and that the placement neither contains nor keeps.
-    pub(super) async fn prune(&mut self, kept: &BTreeSet<ObjectId>) {
-        let applied = &self.record.objects;
-        let left_behind = self.inventory.objects.keys();
-        let left_behind: BTreeSet<ObjectId> = left_behind
-            .filter(|id| !applied.contains_key(id) && !kept.contains(id))
-            .cloned()
-            .collect();
-        if left_behind.is_empty() {
-            return;
-        }
-        let keep = self.verified.spec().volumes.on_delete.into();
-        let heirs = self.host.heirs(self.key());
-        self.remove(&left_behind, keep, heirs, false).await;
-        if let Err((subject, error)) = self.write_inventory().await {
-            self.findings.refuse(subject, &error);
-        }
-    }
-
-    /// Removes what is in another namespace than this host gives the workload now: its terms have changed, and the workload moves. Returns
-    /// whether nothing is left there.
-    pub(super) async fn leave_namespaces(&mut self) -> bool {
-        let here = self.verified.consent().namespace.clone();
-        let is_elsewhere = |id: &&ObjectId| !id.namespace.is_empty() && id.namespace != here;
-        let moved = self.inventory.objects.keys().filter(is_elsewhere);
-        let moved: BTreeSet<_> = moved.cloned().collect();
-        if moved.is_empty() {
-            return true;
-        }
-        let keep = self.verified.spec().volumes.on_move.into();
-        let moves = self.verified.is_single();
-        // Who would get them is in the new namespace, too.
-        self.remove(&moved, keep, BTreeMap::new(), moves).await;
-        if let Err((subject, error)) = self.write_inventory().await {
-            self.findings.refuse(subject, &error);
-        }
-        !self.inventory.objects.keys().any(|id| is_elsewhere(&id))
-    }
-
-    /// `heirs` and `moves`: see [`Removing`].
-    pub(super) async fn remove(
-        &mut self,
-        ids: &BTreeSet<ObjectId>,
-        keep: Keep,
-        heirs: BTreeMap<ManifestId, WorkloadKey>,
-        moves: bool,
-    ) {
-        self.host.live.forget_ended(ids);
-        let removing = Removing {
-            key: self.verified.key(),
-            keep,
-            heirs,
-            moves,
-        };
-        let removed = remove(&self.host.objects, &removing, &mut self.inventory, ids).await;
-        match removed {
-            Ok(removal) => {
-                self.findings.waiting = removal.pending.into_iter().next();
-                self.record.left.extend(removal.left);
-            }
-            Err(error) => self.findings.refuse("removal", &error),
-        }
-    }
-}
-
 async fn remove_one(
     objects: &Objects,
-    removing: &Removing<'_>,
+    key: &WorkloadKey,
+    terms: &Terms,
     id: &ObjectId,
     entry: &Entry,
+    is_guest: bool,
 ) -> Result<Fate, CallError> {
-    let Removing {
-        key, keep, heirs, ..
-    } = removing;
-    let (key, keep) = (*key, *keep);
+    let (keep, heirs) = (terms.keep, &terms.heirs);
     let version = &entry.version;
     let found = objects.get(id, version).await?;
     let Some(object) = found.filter(|it| workload_of(&it.metadata).as_ref() == Some(key)) else {
         return Ok(Fate::Gone);
     };
-    let stops = removing.moves && !entry.made;
+    let stops = terms.moves && !entry.made;
     if stops {
         if let Some(why) = ends(objects, id, entry, &object).await? {
             return Ok(Fate::Going(why));
@@ -173,12 +109,12 @@ async fn remove_one(
         objects.unfence(id, version, &object).await?;
     }
     // What Hanse made and runs is made anew for the other workload: a copy of this one is about to start elsewhere.
-    let passes_on = stops || !removing.moves || stop_of(entry, &object) == Some(Stop::Nothing);
+    let passes_on = stops || !terms.moves || stop_of(entry, &object) == Some(Stop::Nothing);
     if let Some(heir) = heirs.get(&id.manifest()).filter(|_| passes_on) {
         objects.hand_over(id, version, heir, entry.made).await?;
         return Ok(Fate::Gone);
     }
-    let is_volume = id.is("", "PersistentVolumeClaim");
+    let is_volume = id.group_kind().is_volume();
     if stops {
         // The marks stay here too, so that it is taken over again if the workload comes back.
         let left = "it existed before its workload, of which nothing runs here any more";
@@ -194,6 +130,13 @@ async fn remove_one(
         return Ok(Fate::Left(why.to_owned()));
     }
     // The marks stay: if the workload comes back, it finds its data.
+    if let Some(why) = retention(&object, terms.departure) {
+        if is_guest {
+            namespace::keep(&objects.client, &id.namespace).await?;
+        }
+        objects.unfence(id, version, &object).await?;
+        return Ok(Fate::Left(why));
+    }
     if keep == Keep::Volumes && is_volume {
         return Ok(Fate::Left(
             "volumes are kept when a placement moves".to_owned(),
@@ -203,11 +146,24 @@ async fn remove_one(
         return Ok(Fate::Going(waits_for(&object)));
     }
     if let Some(users) = users_of(objects, key, id, &object).await? {
-        objects.leave(id, version, &object).await?;
+        // After a move the marks stay, so that the workload can come back.
+        if terms.departure != Departure::Moved {
+            objects.leave(id, version, &object).await?;
+        }
         return Ok(Fate::Left(users));
+    }
+    if keep == Keep::Volumes && !claims::release(objects, id, version, &object).await? {
+        return Ok(Fate::Going("is releasing its claims".to_owned()));
     }
     objects.delete(id, version, &object).await?;
     Ok(Fate::Going("is being deleted".to_owned()))
+}
+
+/// Why an object must stay, by its annotations in the host.
+pub(super) fn retention(object: &DynamicObject, departure: Departure) -> Option<String> {
+    Manifest::try_from(serde_json::to_value(object).ok()?)
+        .ok()?
+        .retention(departure)
 }
 
 /// How an object is stopped; `None` if nobody can say.

@@ -9,10 +9,11 @@ use hanse_core::{
     command::{Command, Failure},
     health::{self, End, Observed, bounded},
     id::{Digest, Epoch, Generation, WorkloadKey},
+    level::Level,
     mutation::{Mutation, is_on},
     slice::{AssignedPlacement, PlacementPhase, PlacementReport, Slice},
     state::{Keep, Removal},
-    workload::ScalePath,
+    workload::{Departure, ScalePath},
 };
 use tokio::time::timeout;
 use tracing::{info, warn};
@@ -25,8 +26,7 @@ use super::{
     inventory::{self, Inventory},
     namespace,
     object_id::ObjectId,
-    owned::scaled_by,
-    remove::{Removal as Removed, Removing, remove},
+    remove::{Removal as Removed, Terms, remove},
     verify::{Dereferenced, Verified, verify},
 };
 use crate::cluster::{CallError, agenda::Next};
@@ -59,7 +59,7 @@ impl Host {
             return Next::Retry;
         }
         match (placement, removal) {
-            (Some(placement), _) => self.realize(&slice, &key, placement).await,
+            (Some(placement), _) => Box::pin(self.realize(&slice, &key, placement)).await,
             (None, Some(removal)) => self.remove(&key, *removal).await,
             // A workload without a row in the slice is not deleted.
             (None, None) => {
@@ -103,16 +103,45 @@ impl Host {
         }
         let tasks = tasks_here(&verified);
         self.learn_rules(&verified);
+        let addresses = stale_addresses(&verified);
+        // A task that has just moved to another host is removed below, and must not run again there.
+        let ended = self.newly_ended(key, placement, &tasks);
         let findings = self.apply_and_note(key, build(verified)).await;
         let mut report = self.assess(key, placement);
-        let asks_again = !findings.explain(&mut report) && self.ask_pods(key, &mut report).await;
+        findings.explain(&mut report);
+        let asks_again = !findings.has_refusals() && self.ask_pods(key, &mut report).await;
+        for remark in self
+            .old_claims(key)
+            .iter()
+            .chain(&addresses)
+            .chain(&findings.lingering)
+        {
+            report.message =
+                bounded(format!("{}; {remark}", report.message).trim_start_matches("; "));
+        }
         self.report(key, report);
-        for command in self.newly_ended(key, placement, tasks) {
+        self.wake_main(key);
+        let ended = if ended.is_empty() {
+            self.newly_ended(key, placement, &tasks)
+        } else {
+            ended
+        };
+        for command in ended {
             if !self.confirm_ended(command).await {
                 return Next::Retry;
             }
         }
         findings.next(asks_again)
+    }
+
+    /// The warnings about claims that existed when the workload started here.
+    fn old_claims(&self, key: &WorkloadKey) -> Vec<String> {
+        let inventories = self.inventories.lock();
+        let claims = inventories
+            .get(key)
+            .into_iter()
+            .flat_map(|it| it.old_claims.keys());
+        claims.map(|claim| format!("claim '{claim}' is from an earlier stay in this cluster and lacks data written elsewhere since")).collect()
     }
 
     /// Looks again soon: a heartbeat may be acknowledged just after the lease was over.
@@ -130,13 +159,15 @@ impl Host {
         &self,
         key: &WorkloadKey,
         placement: &AssignedPlacement,
-        tasks: Vec<(ObjectId, Digest)>,
+        tasks: &[(ObjectId, Digest)],
     ) -> Vec<Command> {
         let (mut completed, mut failed) = (BTreeMap::new(), BTreeMap::new());
-        let applied = self.applied.lock();
-        let applied = |id: &ObjectId| applied.get(key)?.objects.get(id);
-        for (id, manifest) in tasks {
-            let end = applied(&id).and_then(|applied| self.live.end(&id, applied));
+        for (id, manifest) in tasks.iter().cloned() {
+            let end = self
+                .live
+                .end(&id)
+                .filter(|(_, of)| *of == manifest)
+                .map(|(end, _)| end);
             let id = id.manifest();
             match end {
                 Some(End::Completed) if placement.completed.get(&id) != Some(&manifest) => {
@@ -226,21 +257,28 @@ impl Host {
         let ids = ids.unwrap_or_default().into_iter();
         let mut live: Vec<_> = ids
             .filter(|(id, _)| !placement.completed.contains_key(&id.manifest()))
-            .map(|(id, scale)| (id.manifest(), scale, self.live.get(&id)))
+            .map(|(id, scale)| {
+                let live = self.live.get(&id);
+                let manager = live
+                    .as_ref()
+                    .and_then(|it| self.autoscaled_by(&id, it, &scale))
+                    .map(str::to_owned);
+                (id.manifest(), scale, live, manager)
+            })
             .collect();
         // What has failed in another member was never applied here.
         let known: BTreeSet<_> = live.iter().map(|(id, ..)| id.clone()).collect();
         let failed = placement.failed.keys();
         let failed = failed.filter(|id| placement.share.runs_task(id) && !known.contains(*id));
-        live.extend(failed.map(|id| (id.clone(), ScalePath::default(), None)));
+        live.extend(failed.map(|id| (id.clone(), ScalePath::default(), None, None)));
         let objects: Vec<_> = live
             .iter()
-            .map(|(id, scale, object)| Observed {
+            .map(|(id, scale, object, manager)| Observed {
                 id: id.clone(),
                 object: object.as_ref(),
                 failed: placement.failed.get(id).map(|it| it.message.as_str()),
                 scale: scale.clone(),
-                scaled_by: object.as_ref().and_then(|it| scaled_by(it, scale)),
+                scaled_by: manager.as_deref(),
             })
             .collect();
         let (epoch, generation) = (placement.epoch, placement.generation);
@@ -256,7 +294,9 @@ impl Host {
             .lock()
             .get(key)
             .map(|record| record.left.clone());
-        if let (PlacementPhase::Ready, Some(left)) = (report.phase, left) {
+        if let (PlacementPhase::Ready, Some(left)) = (report.phase, left)
+            && !left.is_empty()
+        {
             report.message = bounded(&left.join("; "));
         }
         report
@@ -277,6 +317,17 @@ impl Host {
             if applied.is_none_or(|applied| applied > removal.epoch) {
                 warn!(workload = %key, "ignored a removal that is older than what runs");
                 return Next::Done;
+            }
+            if let Some(other) = self.removal_awaits(key, &inventory) {
+                self.report_removal(
+                    key,
+                    removal.epoch,
+                    &format!("waits for workload '{}' of its bundle", other.name),
+                );
+                return Next::After(LOOK_AGAIN);
+            }
+            if !removal.deleted && !self.confirm_completed(key, &inventory).await {
+                return Next::Retry;
             }
             let pending = match self.remove_objects(key, inventory, removal).await {
                 Ok(pending) => pending,
@@ -305,29 +356,62 @@ impl Host {
         }
     }
 
+    fn knows_deletions(&self) -> bool {
+        self.slice()
+            .is_some_and(|it| it.federation.level >= Level::DELETIONS)
+    }
+
+    /// Tells the ledger of the tasks that completed here before a move, so that the next host does not run them again.
+    async fn confirm_completed(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
+        let completed = inventory
+            .objects
+            .keys()
+            .filter_map(|id| match self.live.end(id)? {
+                (End::Completed, manifest) => Some((id.manifest(), manifest)),
+                (End::Failed { .. }, _) => None,
+            });
+        let objects: BTreeMap<_, _> = completed.collect();
+        objects.is_empty()
+            || !self.knows_deletions()
+            || self
+                .confirm_ended(Command::Complete {
+                    workload: key.clone(),
+                    objects,
+                })
+                .await
+    }
+
     /// Removes the objects, then the inventory, then the namespace made for a guest. Returns what is still there.
     async fn remove_objects(
         &self,
         key: &WorkloadKey,
         mut inventory: Inventory,
-        Removal { keep, moves, .. }: Removal,
+        Removal {
+            keep,
+            moves,
+            deleted,
+            ..
+        }: Removal,
     ) -> Result<Vec<String>, CallError> {
         self.live.watch(inventory.kinds());
         let all: BTreeSet<_> = inventory.objects.keys().cloned().collect();
         self.live.forget_ended(&all);
-        let heirs = self.heirs(key);
-        let removing = Removing {
-            key,
+        let terms = Terms {
+            departure: if deleted {
+                Departure::Deleted
+            } else {
+                Departure::Moved
+            },
             keep,
-            heirs,
+            heirs: self.heirs(key, &all),
             moves,
         };
         let made = inventory.made_namespace.clone();
         if let Some(made) = made.filter(|_| keep == Keep::Everything) {
             // Before the first object loses its marks: afterwards nobody knows that it was to stay.
-            namespace::keep(&self.cluster, &made).await?;
+            namespace::keep(&self.cluster.client, &made).await?;
         }
-        let removed = remove(&self.objects, &removing, &mut inventory, &all).await;
+        let removed = remove(&self.objects, key, &terms, &mut inventory, &all).await;
         self.forget(key);
         let Removed { pending, left } = removed?;
         for left in &left {
@@ -376,4 +460,23 @@ fn tasks_here(verified: &Verified<'_>) -> Vec<(ObjectId, Digest)> {
         .filter(|(manifest, _)| manifest.can_complete())
         .map(|(manifest, written)| (ObjectId::of(manifest, namespace), written.digest()))
         .collect()
+}
+
+/// A warning if the workload has another namespace here, and an object has a Service address with the original.
+fn stale_addresses(verified: &Verified<'_>) -> Option<String> {
+    let (old, new) = (
+        verified.key().namespace.as_str(),
+        &verified.consent().namespace,
+    );
+    if old == new {
+        return None;
+    }
+    let objects: Vec<_> = verified
+        .spec()
+        .with_addresses_in(old)
+        .iter()
+        .take(3)
+        .map(ToString::to_string)
+        .collect();
+    (!objects.is_empty()).then(|| format!("a Service address in {} names namespace '{old}', which is '{new}' here: leave the namespace out", objects.join(", ")))
 }

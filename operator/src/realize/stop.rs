@@ -14,14 +14,15 @@ use hanse_core::{
 };
 use kube::api::DynamicObject;
 use serde_json::Value;
-use tokio::time::{sleep, sleep_until, timeout};
+use tokio::time::{sleep, sleep_until, timeout, timeout_at};
 use tracing::{info, warn};
 
 use super::{
+    claims,
     host::Host,
     inventory::{Entry, Inventory},
     object_id::ObjectId,
-    objects::Objects,
+    objects::{Count, Objects},
 };
 use crate::cluster::CallError;
 
@@ -96,9 +97,16 @@ impl Host {
 
     /// Waits until this member's lease may be over.
     async fn lease_ends(&self) {
-        let ends = self.uplink.standing().borrow().lease_ends;
+        let mut standing = self.uplink.standing();
+        let ends = standing.borrow().lease_ends;
         if let Some(ends) = ends {
-            sleep_until(ends).await;
+            // A suspend of the machine ends it early.
+            let is_closed = timeout_at(ends, standing.wait_for(|it| it.lease_ends < Some(ends)))
+                .await
+                .is_ok_and(|it| it.is_err());
+            if is_closed {
+                sleep_until(ends).await;
+            }
         }
     }
 
@@ -138,7 +146,14 @@ impl Objects {
             scale,
         } = object;
         match how {
-            Stop::Scale => self.scale(id, version, scale, 0).await,
+            Stop::Scale => {
+                let zero = Count {
+                    path: scale.clone(),
+                    replicas: 0,
+                    is_partial: true,
+                };
+                self.scale(id, version, &zero).await
+            }
             Stop::Suspend => {
                 self.suspend(id, version).await?;
                 self.end_runs(id, version).await
@@ -180,7 +195,10 @@ impl Objects {
     ) -> Result<(), CallError> {
         match found.metadata.deletion_timestamp {
             Some(_) => Ok(()),
-            None => self.delete(id, version, found).await,
+            None if claims::release(self, id, version, found).await? => {
+                self.delete(id, version, found).await
+            }
+            None => Err(CallError::Conflict),
         }
     }
 }

@@ -5,19 +5,24 @@
 
 use std::time::Duration;
 
-use hanse_core::trial::{Effect, Trial, Tried, hide_secrets};
+use hanse_core::{
+    trial::{Effect, Trial, Tried, hide_secrets},
+    workload::Departure,
+};
 use kube::api::PatchParams;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::{
     admit::content,
-    apply::{Round, leave_count},
+    apply::Round,
     build::{Built, BuiltObject, build},
     host::Host,
+    injected,
     marks::workload_of,
     object_id::ObjectId,
     owned::light,
+    remove::retention,
     used::users_of,
     verify::{Dereferenced, verify},
 };
@@ -118,8 +123,9 @@ impl Round<'_> {
         }
         let before = serde_json::to_value(&found).unwrap_or_default();
         if found.is_some() {
-            leave_count(built, &before);
+            self.leave_count(built, &before);
         }
+        injected::keep(&built.id, &mut built.object, &before);
         self.mark_as_found(built);
         self.check_protected(built).await?;
         self.keep_running_fences(built).await?;
@@ -152,7 +158,10 @@ impl Round<'_> {
             return None;
         }
         let is_used = matches!(users_of(objects, key, id, &found).await, Ok(Some(_)));
-        if is_used || self.host.heirs(key).contains_key(&id.manifest()) {
+        if is_used
+            || retention(&found, Departure::Pruned).is_some()
+            || !self.host.heirs(key, &[id.clone()].into()).is_empty()
+        {
             return None;
         }
         let before = serde_json::to_value(&found).unwrap_or_default();

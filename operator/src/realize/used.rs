@@ -1,6 +1,9 @@
 //! What would be deleted together with a Namespace or a `CustomResourceDefinition`.
 
-use hanse_core::{id::WorkloadKey, workload::GroupKind};
+use hanse_core::{
+    id::WorkloadKey,
+    workload::{GroupKind, is_in_every_namespace},
+};
 use kube::{
     api::{ApiResource, DynamicObject},
     core::ObjectMeta,
@@ -65,7 +68,7 @@ async fn inhabitant(
     key: &WorkloadKey,
     namespace: &str,
 ) -> Result<Option<String>, CallError> {
-    let discovery = Discovery::new(objects.client.clone()).run();
+    let discovery = Discovery::new(objects.client.clone()).run_aggregated();
     let discovery = bounded(discovery).await?;
     for group in discovery.groups() {
         for (resource, capabilities) in group.resources_by_stability() {
@@ -110,8 +113,9 @@ async fn foreign(
         let owned = namespace.is_some() && has_owner;
         let name = metadata.name.as_deref().unwrap_or_default();
         !owned
-            && !is_standard(&kind.resource.kind, name)
-            && workload_of(metadata).as_ref() != Some(key)
+            && !is_in_every_namespace(&kind.resource.kind, name)
+            // An object of this workload that is still there was kept, or is still in its list.
+&& (workload_of(metadata).as_ref() != Some(key) || metadata.deletion_timestamp.is_none())
     };
     let plural = &kind.resource.plural;
     match objects
@@ -119,7 +123,8 @@ async fn foreign(
         .await
     {
         Ok(found) => {
-            Ok(found.map(|name| format!("{plural} '{name}' was not made by this workload")))
+            Ok(found
+                .map(|name| format!("{plural} '{name}' is kept or was not made by this workload")))
         }
         // What may not be read may be anything.
         Err(CallError::Refused { code: 403, .. }) => Ok(Some(format!(

@@ -117,6 +117,7 @@ impl<'a> Verified<'a> {
         let mut inventory = self.inventory.take().unwrap_or_default();
         let AssignedPlacement { epoch, proof, .. } = self.placement;
         inventory.epoch = *epoch;
+        inventory.bundle.clone_from(&self.written.bundle);
         inventory.federation = Some(self.federation);
         inventory.signed.insert(proof.issuer, proof.sequence);
         inventory

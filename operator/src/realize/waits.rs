@@ -20,7 +20,7 @@ use super::{object_id::ObjectId, objects::served};
 use crate::cluster::{
     CallError,
     agenda::{Agenda, backoff},
-    changes,
+    changes, restarting,
 };
 
 /// How long changes are collected before the placements that wait for them are tried again.
@@ -75,7 +75,10 @@ impl Waits {
         for kind in kinds {
             let wait = waiting.entry(kind.clone()).or_insert_with(|| {
                 let (waits, kind, stop) = (self.clone(), kind.clone(), self.stop.clone());
-                let watching = async move { stop.run_until_cancelled(waits.watch(&kind)).await };
+                let watching = async move {
+                    stop.run_until_cancelled(restarting(|| waits.watch(&kind)))
+                        .await
+                };
                 Waiting {
                     workloads: BTreeSet::new(),
                     watch: tokio::spawn(watching).abort_handle(),
@@ -146,6 +149,6 @@ pub(super) fn reasons(id: &ObjectId, version: &str, error: &CallError) -> Vec<Wa
         CallError::Refused { .. } | CallError::Immutable { .. } | CallError::Owned { .. } => {
             vec![own()]
         }
-        CallError::Conflict | CallError::Unavailable(_) => Vec::new(),
+        CallError::Conflict | CallError::Throttled | CallError::Unavailable(_) => Vec::new(),
     }
 }

@@ -27,12 +27,12 @@ use super::{
     slices,
     term::{Leader, Term},
 };
+use crate::cluster::restarting;
 
 /// Runs the loop whenever this node is the leader, until `stop`.
 pub(super) async fn run(leader: Leader, stop: CancellationToken) {
     // It holds the whole state, and ends with this seat: another may follow in the same process.
-    let awake = tokio::spawn(keep_awake(leader.state.clone()));
-    let _awake = AbortOnDropHandle::new(awake);
+    let _awake = spawn(&leader, keep_awake);
     let mut leadership = leader.ledger().leadership();
     loop {
         let mut predecessor = None;
@@ -51,9 +51,10 @@ pub(super) async fn run(leader: Leader, stop: CancellationToken) {
         };
         info!(term, "leading");
         leader.state.begin_term(term);
-        let publishing = tokio::spawn(slices::publish(leader.state.clone(), term));
-        let drilling = tokio::spawn(drills::drill(leader.state.clone()));
-        let tasks = [publishing, drilling].map(AbortOnDropHandle::new);
+        let tasks = [
+            spawn(&leader, move |state| slices::publish(state, term)),
+            spawn(&leader, drills::drill),
+        ];
         let end = tokio::select! {
             () = stop.cancelled() => return,
             _ = leadership.wait_for(|now| !now.is_self || now.term != term) => "the term ended".to_owned(),
@@ -69,6 +70,18 @@ pub(super) async fn run(leader: Leader, stop: CancellationToken) {
         }
         leader.state.end_term();
     }
+}
+
+/// Runs a task until its handle is dropped, also after a panic.
+fn spawn<F>(
+    leader: &Leader,
+    task: impl Fn(Arc<LeaderState>) -> F + Send + 'static,
+) -> AbortOnDropHandle<()>
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let state = leader.state.clone();
+    AbortOnDropHandle::new(tokio::spawn(restarting(move || task(state.clone()))))
 }
 
 /// Tells the lessor that this process runs. A task of its own, because a decision may take long without that heartbeats go unheard.

@@ -28,7 +28,7 @@ impl ApiServer {
             server: self.clone(),
             request,
             revision,
-            ends: Instant::now() + self.random.millis(20_000, 60_000),
+            ends: Instant::now() + self.random.millis(15_000, 25_000),
             is_over: false,
         };
         let pieces = stream::unfold(watching, |mut watching| async move {

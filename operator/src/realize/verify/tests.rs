@@ -215,7 +215,7 @@ fn a_signed_specification_that_breaks_a_rule_is_refused() {
     let case = case().with_spec(|spec| spec.manifests.clear());
     assert_eq!(
         refusal(&case),
-        "its specification breaks a rule: `manifests` must have 1 to 64 items, not 0"
+        "its specification breaks a rule: `manifests` must have 1 to 256 items, not 0"
     );
 }
 
