@@ -45,6 +45,7 @@ mod checkup;
 mod copy;
 mod definitions;
 mod edit;
+mod editable;
 mod expressions;
 #[cfg(test)]
 pub(crate) mod fixture;

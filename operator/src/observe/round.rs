@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::{
     answered::PROPOSE_AGAIN,
     edit::{Decision, FEDERATION_ANNOTATION, Memory, Synced},
+    editable,
     memory::Memories,
     problems::{Accepted, Problem, Problems},
 };
@@ -93,6 +94,13 @@ impl Round<'_> {
                 self.set_problem(problem(generation, "InvalidSpec", message));
                 Ok(Step::Finished(Next::Done))
             }
+            (Decision::Settled, Some(copy), Some(owned))
+                if owned.home != self.cluster.member
+                    && !owned.removed
+                    && !editable::is_handed_over(copy) =>
+            {
+                self.hand_over(copy).await
+            }
             (Decision::Wait, _, _) => Ok(self.wait_for_newer()),
             (Decision::Mirror, _, Some(owned)) => self.mirror(owned).await,
             (Decision::Guard, Some(object), _) => self.guard(object).await,
@@ -154,6 +162,23 @@ impl Round<'_> {
 
     fn set_problem(&self, problem: Problem) {
         self.problems.set(self.key, Some(problem));
+    }
+
+    async fn hand_over(&self, copy: &FederatedWorkload) -> Result<Step, RoundError> {
+        let (api, name) = (self.api(), self.key.name.as_str());
+        // Only the answer to a write is kept with its `managedFields`.
+        let whole = match copy.metadata.managed_fields {
+            Some(_) => Some(copy.clone()),
+            None => optional(api.get(name)).await?,
+        };
+        if let Some(whole) = whole.filter(|it| {
+            it.metadata.generation == copy.metadata.generation && !editable::is_handed_over(it)
+        }) {
+            let mut params = merging();
+            params.field_manager = Some(editable::CLIENT_SIDE_MANAGER.to_owned());
+            optional(api.patch(name, &params, &Patch::Merge(editable::hand_over(&whole)))).await?;
+        }
+        Ok(Step::Finished(Next::Done))
     }
 
     async fn guard(&self, object: &FederatedWorkload) -> Result<Step, RoundError> {

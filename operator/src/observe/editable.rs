@@ -1,0 +1,89 @@
+//! Makes the copy of a workload look as if a user had applied it. Pure.
+//!
+//! `kubectl apply` removes only the fields in its last-applied annotation, and a server-side apply only the fields of its own manager.
+//! The write that changes a field makes the operator its manager, so a second write hands `spec` over.
+
+use hanse_crds::{FederatedWorkload, names};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{FieldsV1, ManagedFieldsEntry};
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+/// The field manager of that second write, and of kubectl's annotation.
+pub(super) const CLIENT_SIDE_MANAGER: &str = "kubectl-client-side-apply";
+
+/// Annotation on a copy: the `metadata.generation` whose `spec` was handed over.
+const HANDED_OVER: &str = "hanse.dev/handed-over";
+
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+/// All annotations together hold 256 KiB.
+const MAX_LAST_APPLIED_BYTES: usize = 250 * 1024;
+
+const SPEC: &str = "f:spec";
+
+pub(super) fn is_handed_over(copy: &FederatedWorkload) -> bool {
+    copy.annotations().get(HANDED_OVER) == Some(&generation(copy))
+}
+
+fn generation(copy: &FederatedWorkload) -> String {
+    copy.metadata.generation.unwrap_or(0).to_string()
+}
+
+/// The merge patch that hands over the `spec` of `copy`, which was read with its `managedFields`.
+pub(super) fn hand_over(copy: &FederatedWorkload) -> Value {
+    let mut metadata = json!({"resourceVersion": copy.resource_version(), "annotations": {HANDED_OVER: generation(copy)}});
+    let mut entries = copy.managed_fields().to_vec();
+    let mut own = entries
+        .iter_mut()
+        .filter(|it| it.manager.as_deref() == Some(names::FIELD_MANAGER));
+    if let Some(spec) = own.find_map(|it| it.fields_v1.as_mut()?.0.as_object_mut()?.remove(SPEC)) {
+        give(&mut entries, spec);
+        metadata["managedFields"] = json!(entries);
+        metadata["annotations"][LAST_APPLIED] = json!(last_applied(copy));
+    }
+    json!({"metadata": metadata})
+}
+
+/// Gives the fields of `spec` to the manager that has applied the workload here before, or else to kubectl.
+fn give(entries: &mut Vec<ManagedFieldsEntry>, spec: Value) {
+    let appliers = entries
+        .iter_mut()
+        .filter(|it| it.operation.as_deref() == Some("Apply") && it.subresource.is_none());
+    match appliers
+        .filter_map(|it| it.fields_v1.as_mut())
+        .max_by_key(|it| it.0.get(SPEC).is_some())
+    {
+        Some(FieldsV1(fields)) => unite(&mut fields[SPEC], spec),
+        None => entries.push(ManagedFieldsEntry {
+            manager: Some("kubectl".to_owned()),
+            operation: Some("Apply".to_owned()),
+            api_version: Some(names::API_VERSION.to_owned()),
+            fields_type: Some("FieldsV1".to_owned()),
+            fields_v1: Some(FieldsV1(json!({SPEC: spec}))),
+            ..ManagedFieldsEntry::default()
+        }),
+    }
+}
+
+fn unite(fields: &mut Value, more: Value) {
+    match more {
+        Value::Object(more) if fields.is_object() => more
+            .into_iter()
+            .for_each(|(name, below)| unite(&mut fields[name], below)),
+        more => *fields = more,
+    }
+}
+
+/// kubectl's annotation with the current `spec`; `None` if it does not fit.
+fn last_applied(copy: &FederatedWorkload) -> Option<String> {
+    let before: Option<Value> = copy
+        .annotations()
+        .get(LAST_APPLIED)
+        .and_then(|it| serde_json::from_str(it).ok());
+    let metadata = before.and_then(|it| it.get("metadata").cloned());
+    let metadata = metadata.unwrap_or_else(
+        || json!({"name": copy.name_any(), "namespace": copy.namespace(), "annotations": {}}),
+    );
+    let applied = json!({"apiVersion": names::API_VERSION, "kind": "FederatedWorkload", "metadata": metadata, "spec": copy.spec});
+    Some(applied.to_string()).filter(|it| it.len() <= MAX_LAST_APPLIED_BYTES)
+}
