@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use hanse_core::{domain::FailureDomain, schedule::Gap, slice::OwnedWorkload};
+use hanse_core::{
+    domain::FailureDomain, health::RUNS_ELSEWHERE, level::Level, schedule::Gap,
+    slice::OwnedWorkload, workload::ENDPOINTS_ANNOTATION,
+};
 use hanse_crds::{
     Condition, ConditionStatus, Exclusion, PlacementState, PlacementStatus,
     condition::{COMPLIANT, PLACED, PROGRESSING, READY, STALLED, SURVIVABLE},
@@ -18,6 +21,9 @@ const NOT_DRILLED: &str = "NotDrilled";
 
 /// Excluded members named with their reasons in one message; more are in `status.excluded`.
 const NAMED_EXCLUSIONS: usize = 5;
+
+/// The remarks of hosts in one message; all are in `status.placements`.
+const NAMED_REMARKS: usize = 3;
 
 /// One condition, without its timestamps.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -94,7 +100,7 @@ pub(super) struct Facts<'a> {
 /// The conditions, in the order in which they are shown.
 pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
     let Facts { owned, placed, .. } = facts;
-    let failed = failure(placed);
+    let failed = failure(placed).or_else(|| missing_endpoint(owned));
     let at = placed
         .iter()
         .map(|it| format!("{} {}/{}", it.member, it.ready, it.replicas));
@@ -129,7 +135,7 @@ impl Facts<'_> {
             )
         });
         let enough = self.ready >= self.desired && !self.placed.is_empty();
-        enough && settled && !is_undecided(self.owned)
+        enough && settled && missing_endpoint(self.owned).is_none() && !is_undecided(self.owned)
     }
 }
 
@@ -159,7 +165,7 @@ fn readiness(
             "ScaledToZero",
             format!("0 replicas are asked for, and its objects exist: {at}"),
         ),
-        (true, _, _) => ("AllReplicasReady", counts),
+        (true, _, _) => ("AllReplicasReady", counts + &remarks(owned)),
         (_, true, _) => ("NotPlaced", why_unplaced(facts)),
         (_, _, Some((reason, message))) => (reason, message.clone()),
         (_, _, None) if is_undecided(owned) => ("Planning", PLANNING.to_owned()),
@@ -167,7 +173,64 @@ fn readiness(
     }
 }
 
-/// What is wrong in the hosts: refusals before failures, each with its member, the same words once.
+/// The remarks of the first hosts, each text once.
+fn remarks(owned: &OwnedWorkload) -> String {
+    let mut hosts_by_remark = BTreeMap::new();
+    for (member, host) in owned
+        .hosts
+        .iter()
+        .filter(|(_, it)| it.is_placed() && it.lease_held)
+    {
+        if let Some(report) = host.report.as_ref().filter(|it| !it.message.is_empty()) {
+            hosts_by_remark
+                .entry(report.message.as_str())
+                .or_insert(member.as_str());
+        }
+    }
+    hosts_by_remark
+        .into_iter()
+        .take(NAMED_REMARKS)
+        .flat_map(|(remark, member)| ["; ", member, ": ", remark])
+        .collect()
+}
+
+fn missing_endpoint(owned: &OwnedWorkload) -> Option<(&'static str, String)> {
+    let gap = owned
+        .diagnosis
+        .missing_endpoint
+        .as_ref()
+        .filter(|_| !owned.spec.suspend && !is_undecided(owned))?;
+    let remedy = if owned.spec.edition < Level::EDITIONS {
+        "the next edit at level 3 brings them together"
+    } else {
+        "limit the workload to one member with room for all of it"
+    };
+    Some((
+        "ServiceWithoutEndpoints",
+        format!(
+            "{gap}: {remedy}; with a service mesh, annotate the Service with `{ENDPOINTS_ANNOTATION}: Anywhere`"
+        ),
+    ))
+}
+
+/// The Services that limit the hosts of a workload, as the end of a sentence.
+fn why_together(owned: &OwnedWorkload) -> String {
+    let names: Vec<_> = owned
+        .spec
+        .local_services()
+        .iter()
+        .map(|it| format!("'{}'", it.name))
+        .collect();
+    if names.is_empty() || owned.spec.edition < Level::EDITIONS {
+        return String::new();
+    }
+    format!(
+        "; replicas run only beside an endpoint of Service {} (`{ENDPOINTS_ANNOTATION}: Anywhere` lifts that)",
+        names.join(", ")
+    )
+}
+
+/// The faults in the hosts: refusals before failures, each with its member, the same words once.
 fn failure(placed: &[&PlacementStatus]) -> Option<(&'static str, String)> {
     let of = |state: PlacementState| {
         let mut said: Vec<(&str, Vec<&str>)> = Vec::new();
@@ -191,7 +254,11 @@ fn failure(placed: &[&PlacementStatus]) -> Option<(&'static str, String)> {
 
 /// The counts, and what the first host says that is not done: it need not be a replica.
 fn with_first_missing(counts: String, placed: &[&PlacementStatus]) -> String {
-    let lagging = placed.iter().find(|it| it.state == PlacementState::Applied);
+    // The host that runs a task knows more than the hosts that wait for it.
+    let lagging = placed
+        .iter()
+        .filter(|it| it.state == PlacementState::Applied)
+        .min_by_key(|it| it.message.contains(RUNS_ELSEWHERE));
     match lagging {
         Some(it) if !it.message.is_empty() => format!("{counts}; {}: {}", it.member, it.message),
         Some(_) | None => counts,
@@ -207,7 +274,7 @@ fn is_undecided(owned: &OwnedWorkload) -> bool {
 fn placement(facts: &Facts<'_>, nowhere: bool, at: &str) -> Finding {
     match facts.owned.diagnosis.unplaced {
         Some(_) => {
-            let why = why_unplaced(facts);
+            let why = why_unplaced(facts) + &why_together(facts.owned);
             let reason = if nowhere {
                 "NoEligibleMember"
             } else {
@@ -216,7 +283,12 @@ fn placement(facts: &Facts<'_>, nowhere: bool, at: &str) -> Finding {
             Finding::new(PLACED, false, reason, why)
         }
         None if nowhere => Finding::new(PLACED, false, "Planning", PLANNING),
-        None => Finding::new(PLACED, true, "Placed", format!("on {at}")),
+        None => Finding::new(
+            PLACED,
+            true,
+            "Placed",
+            format!("on {at}{}", why_together(facts.owned)),
+        ),
     }
 }
 

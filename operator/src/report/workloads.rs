@@ -11,7 +11,7 @@ use hanse_core::{
 };
 use hanse_crds::FederatedWorkload;
 use kube::Api;
-use tokio::time::sleep;
+use tokio::time::{Duration, sleep};
 use tracing::warn;
 
 use super::{
@@ -27,6 +27,14 @@ use crate::{
 
 /// Concurrent status writes.
 const WRITES: usize = 16;
+
+/// The writes between two looks at the workloads that wait to run here.
+const BATCH: usize = 64;
+
+/// After a pass the next waits this long for each status written, up to [`LONGEST_PAUSE`]: a workload that changes several times
+/// among many others is written once.
+const PAUSE_PER_WRITE: Duration = Duration::from_millis(25);
+const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 pub(super) struct Workloads<'a> {
     pub(super) cluster: &'a Cluster,
@@ -90,14 +98,16 @@ impl Workloads<'_> {
     async fn write_due(&self, due: &Agenda<ObjectKey>) {
         let mut failures = Failures::default();
         loop {
-            let keys = due.gather(PACE).await;
-            // They are many, so they let those go first that wait to run here.
-            self.cluster.backlog.is_short().await;
-            let writes = stream::iter(keys).map(async |key| {
-                let written = self.write(&key).await;
-                written.map_err(|error| (key, error))
-            });
-            let written: Vec<_> = writes.buffer_unordered(WRITES).collect().await;
+            let keys = Vec::from_iter(due.gather(PACE).await);
+            let mut written = Vec::new();
+            for batch in keys.chunks(BATCH) {
+                self.cluster.backlog.is_short().await;
+                let writes = stream::iter(batch.to_vec())
+                    .map(async |key| self.write(&key).await.map_err(|error| (key, error)));
+                written.extend(writes.buffer_unordered(WRITES).collect::<Vec<_>>().await);
+            }
+            let writes = written.iter().filter(|it| matches!(it, Ok(true))).skip(1);
+            sleep(LONGEST_PAUSE.min(writes.map(|_| PAUSE_PER_WRITE).sum())).await;
             let failed = written.into_iter().filter_map(Result::err);
             let (failed, errors): (BTreeSet<_>, Vec<_>) = failed.unzip();
             let outcome = errors.into_iter().next().map_or(Ok(()), Err);
@@ -111,13 +121,14 @@ impl Workloads<'_> {
         }
     }
 
-    async fn write(&self, name: &ObjectKey) -> Result<(), CallError> {
+    /// Returns whether the status had changed.
+    async fn write(&self, name: &ObjectKey) -> Result<bool, CallError> {
         // An object that this version cannot read gets no status.
         let (Some(Ok(object)), Some(key)) = (self.local.workloads.get(name), self.key(name)) else {
-            return Ok(());
+            return Ok(false);
         };
         let slice = self.uplink.slice().borrow().clone();
-        let Some(slice) = slice else { return Ok(()) };
+        let Some(slice) = slice else { return Ok(false) };
         let standing = Standing::of(&self.uplink.standing().borrow());
         let seen_here = self.seen_here(&key).filter(|_| !standing.quorate);
         let problem = self.problems.workloads.of(&key);
@@ -134,11 +145,11 @@ impl Workloads<'_> {
         let before = object.status.clone().unwrap_or_default();
         let after = workload::status(&before, &question, &self.cluster.clock.now());
         if object.status.as_ref() == Some(&after) {
-            return Ok(());
+            return Ok(false);
         }
         let client = self.cluster.client.clone();
         let api: Api<FederatedWorkload> = Api::namespaced(client, &name.0);
-        write(&api, &*object, &after).await
+        write(&api, &*object, &after).await.map(|()| true)
     }
 
     fn key(&self, (namespace, name): &ObjectKey) -> Option<WorkloadKey> {
