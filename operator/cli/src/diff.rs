@@ -17,6 +17,7 @@ use crate::{
     failure::{Asked, Failure},
     federation::{self, WORKLOADS},
     file,
+    input::Input,
     output::{Format, Streams},
     prose::clean,
     question::{self, Asking},
@@ -43,9 +44,12 @@ pub(crate) struct Diff {
         conflicts_with = "filename"
     )]
     workload: Option<String>,
-    /// A file with `FederatedWorkload`s as they would be applied; `-` for standard input.
+    /// A file or folder with `FederatedWorkload`s as they would be applied; `-` for standard input.
     #[arg(short, long, value_name = "FILE")]
-    filename: Option<PathBuf>,
+    filename: Vec<PathBuf>,
+    /// Read the subfolders of a folder too.
+    #[arg(short = 'R', long)]
+    recursive: bool,
     /// Show what the overrides of the workload change, and ask no member.
     #[arg(long, conflicts_with = "filename")]
     overrides: bool,
@@ -87,7 +91,7 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let namespace = namespace.unwrap_or("default");
     let mut changes = Vec::new();
-    for workload in workloads(&client, namespace, diff).await? {
+    for workload in workloads(&client, namespace, diff, streams).await? {
         let namespace = workload.namespace();
         let (namespace, name) = (namespace.unwrap_or_default(), workload.name_any());
         let members = if diff.overrides {
@@ -115,12 +119,27 @@ async fn workloads(
     client: &Client,
     namespace: &str,
     diff: &Diff,
+    streams: &mut Streams<'_>,
 ) -> Result<Vec<FederatedWorkload>, Failure> {
-    if let Some(path) = &diff.filename {
-        let mut workloads = file::workloads(path)?;
-        for workload in &mut workloads {
-            let own = &mut workload.metadata.namespace;
-            own.get_or_insert_with(|| namespace.to_owned());
+    if let Some(path) = diff.filename.first() {
+        let mut input = Input::read(&diff.filename, diff.recursive)?;
+        input
+            .objects
+            .retain(|it| it.object["kind"] == "FederatedWorkload");
+        input.drop_repeated(namespace);
+        input.explain(streams)?;
+        let mut workloads = Vec::new();
+        for located in input.objects {
+            let mut workload: FederatedWorkload = serde_json::from_value(located.object)
+                .map_err(|error| file::unreadable(located.place.as_ref(), &error))?;
+            workload
+                .metadata
+                .namespace
+                .get_or_insert_with(|| namespace.to_owned());
+            workloads.push(workload);
+        }
+        if workloads.is_empty() {
+            return Err(file::unreadable(path, &"it has no FederatedWorkload"));
         }
         return Ok(workloads);
     }

@@ -44,6 +44,7 @@ mod failure;
 mod federation;
 mod file;
 mod history;
+mod input;
 mod invite;
 mod members;
 mod outages;

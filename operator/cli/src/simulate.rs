@@ -13,7 +13,7 @@ use kube::Client;
 
 use crate::{
     failure::Failure,
-    file,
+    input::Input,
     output::{Format, Streams},
     prose::{clean, count, wrap},
     question::{self, Asking},
@@ -44,6 +44,9 @@ pub(crate) struct Simulate {
     /// A file with `FederatedWorkload`s that are applied.
     #[arg(long, value_name = "FILE")]
     change: Vec<PathBuf>,
+    /// Read the subfolders of a folder too.
+    #[arg(short = 'R', long)]
+    recursive: bool,
     /// How the answer is written.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
@@ -86,10 +89,13 @@ pub(crate) async fn run(
     simulate: &Simulate,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let mut objects = Vec::new();
-    for path in simulate.add.iter().chain(&simulate.change) {
-        objects.extend(file::objects(path)?);
-    }
+    let mut input = Input::read(
+        simulate.add.iter().chain(&simulate.change),
+        simulate.recursive,
+    )?;
+    input.drop_repeated("default");
+    input.explain(streams)?;
+    let objects = input.objects.into_iter().map(|it| it.object).collect();
     let lose = simulate.lose.iter().flat_map(|it| it.0.clone());
     let question = Question::Simulate {
         lose: lose.collect(),

@@ -1,43 +1,73 @@
-//! `kubectl hanse wrap`: plain objects become one `FederatedWorkload`.
+//! `kubectl hanse wrap`: plain objects become a `FederatedWorkload`, or a bundle of them.
 //!
-//! What kustomize or `helm template` writes, and what `kubectl get -o yaml` shows, is meant for one cluster. What only that cluster can
-//! know is left out here, what the federation does in another way is rewritten, and every departure is said on standard error.
+//! The output of kustomize, `helm template` and `kubectl get -o yaml` is meant for one cluster. [`exported`] leaves out the parts that
+//! belong to that cluster, [`hooks`] translates Helm's hooks, and [`bundle`] splits a large chart. Each change is noted on standard error.
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf};
 
 use clap::Args;
 use hanse_core::{
-    id::Namespace,
-    workload::{Mode, ON_IMMUTABLE_ANNOTATION, PlacementRules, WAVE_ANNOTATION, WorkloadSpec},
+    id::ObjectName,
+    workload::{Departure, ENDPOINTS_ANNOTATION, Manifest, Mode},
 };
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
-use self::exported::{leave_out, remove_empty};
-use crate::{failure::Failure, file, output::Streams};
+use self::{
+    bundle::Chart,
+    exported::{claim_stems, is_claim_of, leave_out, maker, remove_empty},
+};
+use crate::{
+    failure::Failure,
+    input::{Input, Located},
+    output::Streams,
+};
 
+mod bundle;
 mod exported;
+mod hooks;
+#[cfg(test)]
+mod tests;
 
 /// Above this size `kubectl apply` cannot keep the last version in its annotation.
 const CLIENT_SIDE_BYTES: usize = 256 * 1024;
 
-/// The wave of what Helm runs before everything else, and after it.
-const BEFORE: &str = "45";
-const AFTER: &str = "90";
+/// The cluster-scoped kinds on which charts write a namespace, which an API server ignores.
+const CLUSTER_SCOPED: [&str; 11] = [
+    "APIService",
+    "ClusterRole",
+    "ClusterRoleBinding",
+    "CustomResourceDefinition",
+    "IngressClass",
+    "MutatingWebhookConfiguration",
+    "Namespace",
+    "PersistentVolume",
+    "PriorityClass",
+    "StorageClass",
+    "ValidatingWebhookConfiguration",
+];
 
 /// Make a `FederatedWorkload` of plain manifests.
 ///
 /// Reads what kustomize, `helm template` or `kubectl get -o yaml` writes, and writes a workload for `kubectl apply`. What was left out or
-/// rewritten on the way is said on standard error. No cluster is asked.
+/// rewritten on the way is said on standard error. No cluster is asked. A chart that is too large for one workload, or has objects
+/// in several namespaces, becomes several workloads that run and are deleted together.
 #[derive(Debug, Args)]
 pub(crate) struct Wrap {
     /// The name of the workload.
     name: String,
-    /// A file with objects; `-` for standard input. Several are put together in this order.
+    /// A file or folder with objects; `-` for standard input. Several are put together in this order.
     #[arg(short, long, value_name = "FILE", default_value = "-")]
     filename: Vec<PathBuf>,
     /// How replicas are spread over members: Divided among them, Duplicated in each, or a Single copy in one at a time.
     #[arg(long, default_value = "Divided", value_parser = mode)]
     mode: Mode,
+    /// Read the subfolders of a folder too.
+    #[arg(short = 'R', long)]
+    recursive: bool,
+    /// A service mesh connects the members, so replicas need not run beside the Services that they use.
+    #[arg(long)]
+    mesh: bool,
 }
 
 /// The modes, in the words of the workload.
@@ -61,275 +91,133 @@ pub(crate) fn run(
     wrap: &Wrap,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let files = wrap.filename.iter().map(|path| file::objects(path));
-    let objects = files.collect::<Result<Vec<_>, _>>()?.concat();
-    let wrapped = wrapped(objects, &wrap.name, namespace, wrap.mode);
-    let (workload, notes) = wrapped.map_err(|why| Failure::Wrap { why })?;
-    for note in notes {
-        streams.explain(&format!("{note}\n"))?;
-    }
-    streams.answer_object(&workload)
-}
-
-/// The workload of these objects, and what has changed on the way.
-fn wrapped(
-    objects: Vec<Value>,
-    name: &str,
-    namespace: Option<&str>,
-    mode: Mode,
-) -> Result<(Value, Vec<String>), String> {
-    let mut notes = Vec::new();
-    // A list may be in a list.
-    let objects = objects.into_iter().flat_map(items);
-    let mut manifests: Vec<(i64, Value)> = Vec::new();
-    for mut object in objects {
-        let title = title(&object);
-        if !object["kind"].is_string() || !object["metadata"]["name"].is_string() {
-            return Err(format!("{title} must have `kind` and `metadata.name`"));
-        }
-        let left = leave_out(&mut object);
-        if !left.is_empty() {
-            notes.push(format!("{title}: left out {}", left.join(", ")));
-        }
-        match hook(&mut object) {
-            Hook::None => manifests.push((0, object)),
-            Hook::Never(when) => notes.push(format!(
-                "{title}: left out, because it is a hook of Helm for '{when}'"
-            )),
-            Hook::Wave { wave, weight, when } => {
-                notes.push(format!(
-                    "{title}: a hook of Helm for '{when}' is in wave {wave}, and later waves wait for it"
-                ));
-                manifests.push((weight, object));
-            }
-        }
-    }
-    // The order of the list counts within a wave, and hooks have their own.
-    manifests.sort_by_key(|(weight, _)| *weight);
-    let mut manifests: Vec<Value> = manifests.into_iter().map(|(_, object)| object).collect();
-    let namespace = take_namespace(&mut manifests, namespace)?;
-    let parsed: Result<Namespace, _> = namespace.as_deref().unwrap_or("default").parse();
-    let parsed = parsed.map_err(|error| error.to_string())?;
-    let rules = PlacementRules::new(mode);
-    WorkloadSpec::new(manifests.clone(), rules, &parsed).map_err(|error| error.to_string())?;
-    let mut metadata = json!({"name": name});
-    if let Some(namespace) = namespace {
-        metadata["namespace"] = json!(namespace);
-    }
-    let workload = json!({
-        "apiVersion": "hanse.dev/v1alpha1",
-        "kind": "FederatedWorkload",
-        "metadata": metadata,
-        "spec": {"placement": {"mode": mode}, "manifests": manifests},
-    });
-    if workload.to_string().len() > CLIENT_SIDE_BYTES {
-        notes.push(
-            "the workload is larger than 256 KiB: apply it with `kubectl apply --server-side`, because without it kubectl keeps a copy in \
-             an annotation that cannot be larger"
-                .to_owned(),
-        );
-    }
-    Ok((workload, notes))
-}
-
-/// The items of a list, or the object itself.
-fn items(mut object: Value) -> Vec<Value> {
-    let is_list = object["kind"]
-        .as_str()
-        .is_some_and(|kind| kind.ends_with("List"));
-    match object.get_mut("items").map(Value::take) {
-        Some(Value::Array(nested)) if is_list => nested.into_iter().flat_map(items).collect(),
-        Some(items) => {
-            object["items"] = items;
-            vec![object]
-        }
-        None => vec![object],
-    }
-}
-
-fn title(object: &Value) -> String {
-    let text = |value: &Value| value.as_str().unwrap_or("?").to_owned();
-    let (kind, name) = (text(&object["kind"]), text(&object["metadata"]["name"]));
-    format!("{kind} '{name}'")
-}
-
-/// What a hook of Helm becomes.
-enum Hook {
-    None,
-    /// It runs when something happens that has no place in a workload.
-    Never(String),
-    Wave {
-        wave: &'static str,
-        weight: i64,
-        when: String,
-    },
-}
-
-/// Takes an object's annotations of hooks, and puts it into the wave that stands for them.
-fn hook(object: &mut Value) -> Hook {
-    let annotations = object.pointer_mut("/metadata/annotations");
-    let Some(annotations) = annotations.and_then(Value::as_object_mut) else {
-        return Hook::None;
-    };
-    let mut take = |name: &str| {
-        let value = annotations.remove(name)?;
-        value.as_str().map(ToOwned::to_owned)
-    };
-    let Some(when) = take("helm.sh/hook") else {
-        return Hook::None;
-    };
-    let weight = take("helm.sh/hook-weight").and_then(|weight| weight.parse().ok());
-    take("helm.sh/hook-delete-policy");
-    let runs_at = |event: &str| when.split(',').any(|it| it.trim() == event);
-    let wave = if runs_at("pre-install") || runs_at("pre-upgrade") {
-        BEFORE
-    } else if runs_at("post-install") || runs_at("post-upgrade") {
-        AFTER
-    } else if runs_at("crd-install") {
-        return Hook::None;
-    } else {
-        return Hook::Never(when);
-    };
-    let weight = weight.unwrap_or(0);
-    annotations
-        .entry(WAVE_ANNOTATION)
-        .or_insert_with(|| json!(wave));
-    // Helm deletes what is left of a hook before it runs the next one.
-    annotations
-        .entry(ON_IMMUTABLE_ANNOTATION)
-        .or_insert_with(|| json!("Recreate"));
-    Hook::Wave { wave, weight, when }
-}
-
-/// The namespace of the workload, which its objects then no longer name. `None` if nobody names one: whoever applies it does.
-fn take_namespace(manifests: &mut [Value], asked: Option<&str>) -> Result<Option<String>, String> {
-    let named: BTreeSet<&str> = manifests
+    let mut input = Input::read(&wrap.filename, wrap.recursive)?;
+    let workloads = wrapped(&mut input, wrap, namespace);
+    input.explain(streams)?;
+    for (index, workload) in workloads
+        .map_err(|why| Failure::Wrap { why })?
         .iter()
-        .filter_map(|object| object["metadata"]["namespace"].as_str())
-        .collect();
-    let namespace = asked.or_else(|| named.first().copied());
-    if let Some(namespace) = namespace
-        && let Some(other) = named.iter().find(|it| **it != namespace)
+        .enumerate()
     {
-        let object = manifests.iter();
-        let mut object = object.filter(|it| it["metadata"]["namespace"] == **other);
-        let object = object.next().map(title).unwrap_or_default();
-        return Err(format!(
-            "{object} is in namespace '{other}', and a workload is in one, '{namespace}': wrap the objects of each by themselves"
+        if index > 0 {
+            streams.answer_line("---")?;
+        }
+        streams.answer_object(workload)?;
+    }
+    Ok(())
+}
+
+/// The workloads of the input. Adds a note to it for each change.
+fn wrapped(input: &mut Input, wrap: &Wrap, namespace: Option<&str>) -> Result<Vec<Value>, String> {
+    wrap.name
+        .parse::<ObjectName>()
+        .map_err(|error| error.to_string())?;
+    let stems: Vec<_> = input
+        .objects
+        .iter()
+        .flat_map(|it| claim_stems(&it.object))
+        .collect();
+    for mut located in std::mem::take(&mut input.objects) {
+        let of_set =
+            is_claim_of(&located.object, &stems).then(|| "its StatefulSet makes it".to_owned());
+        if let Some(why) = maker(&located.object)
+            .or(of_set)
+            .or_else(|| hooks::unused(&located))
+        {
+            input
+                .notes
+                .push(format!("{located}: left out, because {why}"));
+            continue;
+        }
+        let changes = rewrite(&mut located, wrap.mesh)?;
+        input
+            .notes
+            .extend(changes.iter().map(|change| format!("{located}: {change}")));
+        input.objects.push(located);
+    }
+    let namespace = namespace
+        .map(str::to_owned)
+        .or_else(|| commonest_namespace(&input.objects));
+    input.drop_repeated(namespace.as_deref().unwrap_or_default());
+    let revision = revision(&input.objects);
+    hooks::translate(input, &revision);
+    let chart = Chart {
+        name: &wrap.name,
+        namespace: namespace.as_deref(),
+        mode: wrap.mode,
+        revision: &revision,
+    };
+    let workloads = chart.workloads(input)?;
+    if workloads
+        .iter()
+        .any(|it| it.to_string().len() > CLIENT_SIDE_BYTES)
+    {
+        input.notes.push("a workload is larger than 256 KiB, the limit of kubectl's annotation: use `kubectl apply --server-side`".to_owned());
+    }
+    Ok(workloads)
+}
+
+/// Makes one object fit for any cluster. Returns the changes, and the rules that will apply to it.
+fn rewrite(located: &mut Located, mesh: bool) -> Result<Vec<String>, String> {
+    let manifest = Manifest::try_from(located.object.clone())
+        .map_err(|error| format!("{}: {error}", located.place))?;
+    let mut changes = Vec::new();
+    let left = leave_out(&mut located.object);
+    if !left.is_empty() {
+        changes.push(format!("left out {}", left.join(", ")));
+    }
+    if let Some(metadata) = located.object["metadata"].as_object_mut() {
+        remove_empty(metadata, "namespace");
+        if metadata
+            .get("annotations")
+            .is_some_and(|it| !it.is_object() && !it.is_null())
+        {
+            return Err(format!(
+                "{located}: `metadata.annotations` must be a mapping"
+            ));
+        }
+        if CLUSTER_SCOPED.contains(&manifest.kind.as_str())
+            && metadata.remove("namespace").is_some()
+        {
+            changes.push("left out `metadata.namespace`, because its kind has none".to_owned());
+        }
+    }
+    if mesh && manifest.group_kind().is("", "Service") {
+        located.object["metadata"]["annotations"][ENDPOINTS_ANNOTATION] = json!("Anywhere");
+        changes.push(format!("added `{ENDPOINTS_ANNOTATION}: Anywhere`"));
+    }
+    if let Some(why) = manifest.retention(Departure::Deleted) {
+        changes.push(format!("stays when the workload is deleted, because {why}"));
+    } else if let Some(why) = manifest.retention(Departure::Moved) {
+        changes.push(format!(
+            "stays in a host that the workload leaves, because {why}"
         ));
     }
-    let namespace = namespace.map(str::to_owned);
-    for manifest in manifests {
-        if let Some(metadata) = manifest["metadata"].as_object_mut() {
-            metadata.remove("namespace");
-            remove_empty(metadata, "annotations");
-        }
-    }
-    Ok(namespace)
+    Ok(changes)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::yaml;
-
-    /// The workload as YAML, and what is said.
-    fn wrapped_text(text: &str, namespace: Option<&str>) -> Result<String, String> {
-        let objects = yaml::read(text).unwrap();
-        let (workload, notes) = wrapped(objects, "web", namespace, Mode::Divided)?;
-        let notes = notes.iter().map(|note| format!("# {note}\n"));
-        Ok(notes.collect::<String>() + &yaml::write(&workload).unwrap())
+/// The namespace that most objects with pods name, or else most objects; `None` leaves the choice to kubectl.
+fn commonest_namespace(objects: &[Located]) -> Option<String> {
+    let mut weights: BTreeMap<&str, usize> = BTreeMap::new();
+    for located in objects
+        .iter()
+        .filter(|it| !it.text("/metadata/namespace").is_empty())
+    {
+        let has_pods = located.object["spec"]["template"].is_object();
+        *weights
+            .entry(located.text("/metadata/namespace"))
+            .or_default() += if has_pods { objects.len() } else { 1 };
     }
+    weights
+        .into_iter()
+        .max_by_key(|(_, weight)| *weight)
+        .map(|(namespace, _)| namespace.to_owned())
+}
 
-    #[test]
-    fn what_helm_writes_becomes_a_workload_with_its_hooks_in_waves() {
-        let text = "
-# Source: web/templates/test.yaml
-apiVersion: v1
-kind: Pod
-metadata: {name: web-test, annotations: {helm.sh/hook: test}}
----
-apiVersion: v1
-kind: Secret
-metadata: {name: login, namespace: shop}
-stringData: {enabled: 'yes', mode: '0644'}
----
-# Source: web/templates/empty.yaml
----
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: web, namespace: shop}
-spec:
-  replicas: 2
-  template: {spec: {volumes: [{name: login, secret: {secretName: login, defaultMode: 0400}}]}}
----
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: migrate
-  namespace: shop
-  annotations: {helm.sh/hook: 'pre-install,pre-upgrade', helm.sh/hook-weight: '-5', helm.sh/hook-delete-policy: before-hook-creation}
-spec: {template: {spec: {restartPolicy: Never}}}
-";
-        insta::assert_snapshot!(wrapped_text(text, None).unwrap());
-    }
-
-    #[test]
-    fn what_kubectl_shows_loses_what_its_cluster_has_set() {
-        let text = "
-apiVersion: v1
-kind: List
-metadata: {resourceVersion: ''}
-items:
-  - apiVersion: v1
-    kind: Service
-    metadata:
-      name: web
-      namespace: default
-      uid: 1-2-3
-      resourceVersion: '7'
-      creationTimestamp: '2026-01-01T00:00:00Z'
-      annotations: {kubectl.kubernetes.io/last-applied-configuration: '{}'}
-    spec: {clusterIP: 10.0.0.7, clusterIPs: [10.0.0.7], type: NodePort, ports: [{port: 80, nodePort: 30080}]}
-    status: {loadBalancer: {}}
-";
-        insta::assert_snapshot!(wrapped_text(text, None).unwrap());
-    }
-
-    #[test]
-    fn what_cannot_be_one_workload_is_refused_with_the_object() {
-        let of = |name: &str, namespace: &str| {
-            format!(
-                "{{apiVersion: v1, kind: ConfigMap, metadata: {{name: {name}, namespace: {namespace}}}}}\n---\n"
-            )
-        };
-        let two = of("a", "shop") + &of("b", "bank");
-        assert_eq!(
-            wrapped_text(&two, Some("shop")).unwrap_err(),
-            "ConfigMap 'b' is in namespace 'bank', and a workload is in one, 'shop': wrap the objects of each by themselves"
-        );
-        assert_eq!(
-            wrapped_text("{kind: ConfigMap, metadata: {}}", None).unwrap_err(),
-            "ConfigMap '?' must have `kind` and `metadata.name`"
-        );
-        let twice = of("a", "shop") + &of("a", "shop");
-        assert_eq!(
-            wrapped_text(&twice, None).unwrap_err(),
-            "manifest ConfigMap 'a' must appear once, not twice"
-        );
-        assert_eq!(
-            wrapped_text("", None).unwrap_err(),
-            "`manifests` must have 1 to 64 items, not 0"
-        );
-    }
-
-    #[test]
-    fn a_large_workload_says_how_it_can_be_applied() {
-        let large = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"a": "x".repeat(CLIENT_SIDE_BYTES)}});
-        let (_, notes) = wrapped(vec![large], "web", None, Mode::Duplicated).unwrap();
-        assert!(
-            notes[0].contains("kubectl apply --server-side"),
-            "{notes:?}"
-        );
-    }
+/// A hash of all objects.
+fn revision(objects: &[Located]) -> String {
+    let hash = objects.iter().fold(Sha256::new(), |hash, it| {
+        hash.chain_update(it.object.to_string())
+    });
+    format!("{:.16x}", hash.finalize())
 }

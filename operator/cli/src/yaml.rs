@@ -3,33 +3,14 @@
 //! A reader of YAML 1.2 would make other objects of the same file. So files are read by the rules of the library that kubectl uses
 //! (<https://github.com/kubernetes-sigs/yaml>), and what is written means the same to both.
 
-use std::collections::BTreeMap;
+use serde_json::Value;
 
-use saphyr_parser::{Event, Parser, ScalarStyle, Tag};
-use serde_json::{Map, Number, Value};
+use self::scalar::plain;
+pub(crate) use self::{document::Document, stream::documents};
 
-/// The most values in a file once its aliases are resolved. A few lines could stand for any number.
-const MAX_VALUES: usize = 1_000_000;
-
-/// The documents of a text, those that are empty left out. The error says what is wrong and where.
-pub(crate) fn read(text: &str) -> Result<Vec<Value>, String> {
-    let json = serde_json::Deserializer::from_str(text).into_iter::<Value>();
-    if text.trim_start().starts_with('{')
-        && let Ok(documents) = json.collect::<Result<Vec<_>, _>>()
-    {
-        return Ok(documents);
-    }
-    let mut reader = Reader::default();
-    for event in Parser::new_from_str(text) {
-        let (event, span) = event.map_err(|error| error.to_string())?;
-        let line = span.start.line();
-        reader
-            .take(event)
-            .map_err(|error| format!("line {line}: {error}"))?;
-    }
-    reader.documents.retain(|document| !document.is_null());
-    Ok(reader.documents)
-}
+mod document;
+mod scalar;
+mod stream;
 
 /// A value as YAML that every reader understands alike.
 pub(crate) fn write(value: &Value) -> Result<String, serde_yaml::Error> {
@@ -39,14 +20,23 @@ pub(crate) fn write(value: &Value) -> Result<String, serde_yaml::Error> {
     let mark = mark.unwrap_or_default();
     let mut quoted = Vec::new();
     let marked = marked(value, &mark, &mut quoted);
-    let mut yaml = serde_yaml::to_string(&marked)?;
-    for (number, text) in quoted.iter().enumerate() {
-        yaml = yaml.replacen(&place(&mark, number), &in_quotes(text), 1);
+    let yaml = serde_yaml::to_string(&marked)?;
+    let mut pieces = yaml.split(&mark);
+    let mut written = pieces.next().unwrap_or_default().to_owned();
+    for (number, rest) in pieces.filter_map(|piece| piece.split_once('-')) {
+        written.extend(
+            number
+                .parse()
+                .ok()
+                .and_then(|it: usize| quoted.get(it))
+                .map(|it| in_quotes(it)),
+        );
+        written.push_str(rest);
     }
-    Ok(yaml)
+    Ok(written)
 }
 
-/// What stands for the text of this number until it is written in quotes.
+/// The placeholder of the text with this number.
 fn place(mark: &str, number: usize) -> String {
     format!("{mark}{number}-")
 }
@@ -89,267 +79,20 @@ fn marked<'v>(value: &'v Value, mark: &str, quoted: &mut Vec<&'v str>) -> Value 
     }
 }
 
-/// What a plain word means.
-fn plain(word: &str) -> Result<Value, String> {
-    Ok(match word {
-        "" | "~" | "null" | "Null" | "NULL" => Value::Null,
-        "y" | "Y" | "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => {
-            Value::Bool(true)
-        }
-        "n" | "N" | "no" | "No" | "NO" | "false" | "False" | "FALSE" | "off" | "Off" | "OFF" => {
-            Value::Bool(false)
-        }
-        _ => match number(word) {
-            Some(number) => Value::Number(number?),
-            None => Value::String(word.to_owned()),
-        },
-    })
-}
-
-/// The number that a word is, if it is one; an error if JSON has no such number.
-fn number(word: &str) -> Option<Result<Number, String>> {
-    let unsigned = word.trim_start_matches(['+', '-']);
-    let is_named = ["inf", "Inf", "INF", "nan", "NaN", "NAN"]
-        .iter()
-        .any(|name| unsigned.strip_prefix('.') == Some(name));
-    if is_named {
-        return Some(Err(format!(
-            "'{word}' is no number that an object can have"
-        )));
-    }
-    if !word.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)) {
-        return None;
-    }
-    let digits = word.replace('_', "");
-    whole(&digits).or_else(|| fraction(&digits)).map(Ok)
-}
-
-/// A whole number: decimal, or with its base in front; a leading zero is octal.
-fn whole(digits: &str) -> Option<Number> {
-    let (negative, unsigned) = match digits.as_bytes().first()? {
-        b'-' => (true, &digits[1..]),
-        b'+' => (false, &digits[1..]),
-        _ => (false, digits),
-    };
-    let lower = unsigned.to_ascii_lowercase();
-    let (base, digits) = match lower.as_bytes() {
-        [b'0', b'x', ..] => (16, &lower[2..]),
-        [b'0', b'o', ..] => (8, &lower[2..]),
-        [b'0', b'b', ..] => (2, &lower[2..]),
-        [b'0', _, ..] => (8, &lower[1..]),
-        _ => (10, lower.as_str()),
-    };
-    // The standard library takes a sign there.
-    if !digits.starts_with(|first: char| first.is_ascii_alphanumeric()) {
-        return None;
-    }
-    let magnitude = u64::from_str_radix(digits, base).ok()?;
-    if negative {
-        Some(Number::from(0_i64.checked_sub_unsigned(magnitude)?))
-    } else {
-        Some(Number::from(magnitude))
-    }
-}
-
-/// A number with a fraction or an exponent, or one that is too large for the others.
-fn fraction(digits: &str) -> Option<Number> {
-    let unsigned = digits.trim_start_matches(['+', '-']);
-    let is_number = unsigned.len() + 1 >= digits.len()
-        && unsigned.contains(|it: char| it.is_ascii_digit())
-        && unsigned
-            .chars()
-            .all(|it| it.is_ascii_digit() || ".eE+-".contains(it));
-    let value: f64 = digits.parse().ok().filter(|_| is_number)?;
-    // A whole one is written without a fraction, and so no longer differs from the others.
-    format!("{value:.0}")
-        .parse()
-        .ok()
-        .filter(|_| value.fract() == 0.0)
-        .map_or_else(|| Number::from_f64(value), |whole: i64| Some(whole.into()))
-}
-
-/// A collection that is not complete.
-enum Open {
-    List {
-        anchor: usize,
-        items: Vec<Value>,
-    },
-    Fields {
-        anchor: usize,
-        fields: Map<String, Value>,
-        /// The key whose value comes next.
-        key: Option<Key>,
-        /// What is merged into it, where it has no such fields itself.
-        merged: Vec<Value>,
-    },
-}
-
-enum Key {
-    Named(String),
-    Merge,
-}
-
-/// Makes values of events.
-#[derive(Default)]
-struct Reader {
-    open: Vec<Open>,
-    /// Each value with an anchor, and of how many values it consists.
-    anchors: BTreeMap<usize, (Value, usize)>,
-    values: usize,
-    documents: Vec<Value>,
-}
-
-impl Reader {
-    fn take(&mut self, event: Event<'_>) -> Result<(), String> {
-        match event {
-            Event::Scalar(text, style, anchor, tag) => {
-                self.scalar(&text, style, anchor, tag.as_deref())
-            }
-            Event::SequenceStart(anchor, _) => {
-                let items = Vec::new();
-                self.open.push(Open::List { anchor, items });
-                Ok(())
-            }
-            Event::MappingStart(anchor, _) => {
-                self.open.push(Open::Fields {
-                    anchor,
-                    fields: Map::new(),
-                    key: None,
-                    merged: Vec::new(),
-                });
-                Ok(())
-            }
-            Event::SequenceEnd | Event::MappingEnd => self.close(),
-            Event::Alias(anchor) => {
-                let found = self.anchors.get(&anchor).cloned();
-                let (value, size) = found.ok_or("an alias stands within what it is of")?;
-                self.count(size)?;
-                self.add(value, None)
-            }
-            Event::Nothing
-            | Event::StreamStart
-            | Event::StreamEnd
-            | Event::DocumentStart(_)
-            | Event::DocumentEnd => Ok(()),
-        }
-    }
-
-    fn scalar(
-        &mut self,
-        text: &str,
-        style: ScalarStyle,
-        anchor: usize,
-        tag: Option<&Tag>,
-    ) -> Result<(), String> {
-        let is_plain = style == ScalarStyle::Plain;
-        let tag = tag.map(|tag| format!("{}{}", tag.handle, tag.suffix));
-        let value = match tag.as_deref() {
-            None if is_plain => plain(text)?,
-            None | Some("!" | "tag:yaml.org,2002:str" | "!!str") => Value::String(text.to_owned()),
-            Some(
-                "tag:yaml.org,2002:int"
-                | "tag:yaml.org,2002:float"
-                | "tag:yaml.org,2002:bool"
-                | "tag:yaml.org,2002:null",
-            ) => plain(text)?,
-            Some(other) => return Err(format!("tag '{other}' is not known")),
-        };
-        self.count(1)?;
-        self.remember(anchor, &value);
-        let merges = is_plain && text == "<<";
-        self.add(value, merges.then_some(Key::Merge))
-    }
-
-    /// Adds a complete value to what is open. `special` is what it is as a key, if not its name.
-    fn add(&mut self, value: Value, special: Option<Key>) -> Result<(), String> {
-        match self.open.last_mut() {
-            None => self.documents.push(value),
-            Some(Open::List { items, .. }) => items.push(value),
-            Some(Open::Fields {
-                fields,
-                key,
-                merged,
-                ..
-            }) => match key.take() {
-                None => *key = Some(special.map_or_else(|| name_of(value), Ok)?),
-                Some(Key::Merge) => match value {
-                    Value::Array(items) => merged.extend(items),
-                    value => merged.push(value),
-                },
-                Some(Key::Named(name)) => {
-                    fields.insert(name, value);
-                }
-            },
-        }
-        Ok(())
-    }
-
-    fn close(&mut self) -> Result<(), String> {
-        self.count(1)?;
-        let (anchor, value) = match self.open.pop() {
-            Some(Open::List { anchor, items }) => (anchor, Value::Array(items)),
-            Some(Open::Fields {
-                anchor,
-                mut fields,
-                merged,
-                ..
-            }) => {
-                for from in merged {
-                    let Value::Object(from) = from else {
-                        return Err("what is merged with '<<' must be a mapping".to_owned());
-                    };
-                    for (name, value) in from {
-                        fields.entry(name).or_insert(value);
-                    }
-                }
-                (anchor, Value::Object(fields))
-            }
-            None => return Err("a collection ends that did not begin".to_owned()),
-        };
-        self.remember(anchor, &value);
-        self.add(value, None)
-    }
-
-    fn remember(&mut self, anchor: usize, value: &Value) {
-        if anchor != 0 {
-            self.anchors.insert(anchor, (value.clone(), size(value)));
-        }
-    }
-
-    fn count(&mut self, values: usize) -> Result<(), String> {
-        self.values = self.values.saturating_add(values);
-        if self.values > MAX_VALUES {
-            return Err(format!("there are more than {MAX_VALUES} values"));
-        }
-        Ok(())
-    }
-}
-
-fn name_of(key: Value) -> Result<Key, String> {
-    match key {
-        Value::String(name) => Ok(Key::Named(name)),
-        Value::Bool(_) | Value::Number(_) => Ok(Key::Named(key.to_string())),
-        Value::Null | Value::Array(_) | Value::Object(_) => {
-            Err(format!("a key must be a text, not {key}"))
-        }
-    }
-}
-
-/// Of how many values it consists, itself included.
-fn size(value: &Value) -> usize {
-    1 + match value {
-        Value::Array(items) => items.iter().map(size).sum(),
-        Value::Object(fields) => fields.values().map(|value| 1 + size(value)).sum(),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
     use serde_json::json;
 
     use super::*;
+
+    fn read(text: &str) -> Result<Vec<Value>, String> {
+        Ok(documents(text.as_bytes())?
+            .into_iter()
+            .map(|it| it.value)
+            .filter(|it| !it.is_null())
+            .collect())
+    }
 
     #[test]
     fn a_plain_word_means_what_it_means_to_kubectl() {
@@ -414,7 +157,10 @@ mod tests {
                 "a:\n  ? [x]\n  : y\n",
                 "line 2: a key must be a text, not [\"x\"]",
             ),
-            ("a: !lua x\n", "line 1: tag '!lua' is not known"),
+            (
+                "a: 1\n---\na: *b\n",
+                "line 3: anchor 'b' is not defined before its alias",
+            ),
         ];
         for (text, expected) in cases {
             assert_eq!(read(text).unwrap_err(), expected);

@@ -1,6 +1,6 @@
 //! What belongs to one cluster in an object that `kubectl get -o yaml` shows, and is left out. Pure.
 
-use hanse_core::workload::{SERVER_ANNOTATIONS, SERVER_SET};
+use hanse_core::workload::{SERVER_ANNOTATIONS, SERVER_SET, is_in_every_namespace};
 use serde_json::{Map, Value};
 
 /// What is set by an API server or a controller for one object in one cluster, by version and kind.
@@ -39,7 +39,73 @@ const TOOLS: [&str; 5] = [
 /// The first part of the name of the volume with which an API server gives a pod its service account token.
 const TOKEN: &str = "kube-api-access-";
 
-/// Takes out what belongs to one cluster. Returns the names of what was there.
+/// Why an object is a controller's work, which each host gets from its own controllers; `None` if a user made it.
+pub(super) fn maker(object: &Value) -> Option<String> {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let metadata = &object["metadata"];
+    let (kind, name) = (text(&object["kind"]), text(&metadata["name"]));
+    let mut owners = metadata["ownerReferences"].as_array().into_iter().flatten();
+    if let Some(owner) = owners.find(|it| it["controller"] == true) {
+        return Some(format!(
+            "{} '{}' controls it",
+            text(&owner["kind"]),
+            text(&owner["name"])
+        ));
+    }
+    if is_in_every_namespace(&kind, &name) {
+        return Some("every namespace has its own".to_owned());
+    }
+    let has = |mark: &str| {
+        !metadata["annotations"][mark].is_null() || !metadata["labels"][mark].is_null()
+    };
+    let is_generated = match kind.as_str() {
+        "Event" | "Lease" | "PodMetrics" | "ControllerRevision" | "CiliumEndpoint" => true,
+        "Endpoints" | "EndpointSlice" => {
+            name == "kubernetes"
+                || has("endpoints.kubernetes.io/managed-by")
+                || has("endpoints.kubernetes.io/last-change-trigger-time")
+        }
+        "Service" => name == "kubernetes" && metadata["labels"]["component"] == "apiserver",
+        "Secret" => {
+            object["type"] == "helm.sh/release.v1"
+                || has("kubernetes.io/service-account.uid")
+                || has("cert-manager.io/certificate-name")
+        }
+        "PersistentVolume" => has("pv.kubernetes.io/provisioned-by"),
+        _ => false,
+    };
+    (is_generated && (metadata["uid"].is_string() || kind == "PodMetrics"))
+        .then(|| "a controller of its cluster made it".to_owned())
+}
+
+/// The names, without their ordinals, of the claims that a `StatefulSet` makes.
+pub(super) fn claim_stems(set: &Value) -> impl Iterator<Item = String> {
+    let templates = set["spec"]["volumeClaimTemplates"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    templates.filter_map(|it| {
+        Some(format!(
+            "{}-{}",
+            it["metadata"]["name"].as_str()?,
+            set["metadata"]["name"].as_str()?
+        ))
+    })
+}
+
+/// Whether it is an exported claim with one of these stems.
+pub(super) fn is_claim_of(object: &Value, stems: &[String]) -> bool {
+    let name = object["metadata"]["name"]
+        .as_str()
+        .and_then(|it| it.rsplit_once('-'));
+    object["kind"] == "PersistentVolumeClaim"
+        && object["metadata"]["uid"].is_string()
+        && name.is_some_and(|(stem, ordinal)| {
+            ordinal.parse::<u32>().is_ok() && stems.iter().any(|it| it == stem)
+        })
+}
+
+/// Takes out the fields that belong to one cluster. Returns the names of what was there.
 pub(super) fn leave_out(object: &mut Value) -> Vec<String> {
     let mut left = Vec::new();
     let is_exported = object.pointer("/metadata/uid").is_some();
@@ -69,6 +135,7 @@ pub(super) fn leave_out(object: &mut Value) -> Vec<String> {
 
 /// Takes out fields that an author can write too. In an exported object it was the cluster that set them.
 fn leave_out_set(object: &mut Value, kind: &str, left: &mut Vec<String>) {
+    take(object, "/metadata/finalizers", left);
     for (version, name, fields) in SET {
         if kind == format!("{version}/{name}") {
             fields.iter().for_each(|field| take(object, field, left));
@@ -146,7 +213,7 @@ fn take_marks(object: &mut Value, place: &str, name: &str, left: &mut Vec<String
     let Some(marks) = marks else { return };
     let is_meant = |mark: &str| mark == name || (name.ends_with('/') && mark.starts_with(name));
     marks.retain(|mark, _| {
-        let goes = is_meant(mark);
+        let goes = is_meant(mark) && mark != "kustomize.toolkit.fluxcd.io/prune";
         let name = format!("`{mark}`");
         if goes && !left.contains(&name) {
             left.push(name);

@@ -1,0 +1,166 @@
+use super::*;
+use crate::yaml;
+
+fn wrap(text: &str, namespace: Option<&str>) -> Result<(Vec<Value>, Vec<String>), String> {
+    let mut input = Input::default();
+    input.add_bytes("in.yaml", text.as_bytes())?;
+    let wrap = Wrap {
+        name: "web".to_owned(),
+        filename: Vec::new(),
+        mode: Mode::Divided,
+        recursive: false,
+        mesh: false,
+    };
+    Ok((wrapped(&mut input, &wrap, namespace)?, input.notes))
+}
+
+/// The notes, and the workload as YAML.
+fn wrapped_text(text: &str, namespace: Option<&str>) -> Result<String, String> {
+    let (workloads, notes) = wrap(text, namespace)?;
+    Ok(notes
+        .iter()
+        .flat_map(|note| ["# ", note, "\n"])
+        .collect::<String>()
+        + &yaml::write(&workloads[0]).unwrap())
+}
+
+fn object(kind: &str, metadata: &str) -> String {
+    format!("apiVersion: v1\nkind: {kind}\nmetadata: {{{metadata}}}\n---\n")
+}
+
+fn heavy(count: usize, kib: usize) -> String {
+    let map = |number| {
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": format!("m{number}")}, "data": {"a": "x".repeat(kib << 10)}}).to_string()
+    };
+    (0..count).map(map).collect()
+}
+
+#[test]
+fn what_helm_writes_becomes_a_workload_with_its_hooks_in_waves() {
+    let text = "
+# Source: web/templates/test.yaml
+apiVersion: v1
+kind: Pod
+metadata: {name: web-test, annotations: {helm.sh/hook: test}}
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: login, namespace: shop}
+stringData: {enabled: 'yes', mode: '0644'}
+---
+# Source: web/templates/empty.yaml
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web, namespace: shop}
+spec:
+  replicas: 2
+  template: {spec: {volumes: [{name: login, secret: {secretName: login, defaultMode: 0400}}]}}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: migrate
+  namespace: shop
+  annotations: {helm.sh/hook: 'pre-install,pre-upgrade', helm.sh/hook-weight: '-5', helm.sh/hook-delete-policy: before-hook-creation}
+spec: {template: {spec: {restartPolicy: Never}}}
+";
+    insta::assert_snapshot!(wrapped_text(text, None).unwrap());
+}
+
+#[test]
+fn what_kubectl_shows_loses_what_its_cluster_has_set() {
+    let text = "
+apiVersion: v1
+kind: List
+metadata: {resourceVersion: ''}
+items:
+  - apiVersion: v1
+    kind: Service
+    metadata:
+      name: web
+      namespace: default
+      uid: 1-2-3
+      resourceVersion: '7'
+      creationTimestamp: '2026-01-01T00:00:00Z'
+      annotations: {kubectl.kubernetes.io/last-applied-configuration: '{}'}
+    spec: {clusterIP: 10.0.0.7, clusterIPs: [10.0.0.7], type: NodePort, ports: [{port: 80, nodePort: 30080}]}
+    status: {loadBalancer: {}}
+";
+    insta::assert_snapshot!(wrapped_text(text, None).unwrap());
+}
+
+#[test]
+fn a_refusal_names_the_place_or_the_limit() {
+    for (text, expected) in [
+        (
+            object("ConfigMap", "name: a, namespace: bank"),
+            "in.yaml:1: ConfigMap 'a' is in namespace 'bank', and no object is in 'shop'",
+        ),
+        (
+            object("ConfigMap", ""),
+            "in.yaml:1: a manifest must have `metadata.name`",
+        ),
+        (String::new(), "`manifests` must have 1 to 256 items, not 0"),
+        (
+            heavy(1, 901),
+            "in.yaml:1: ConfigMap 'm0': the specification must be at most 921600 bytes",
+        ),
+        (heavy(11, 800), "the objects exceed the limit of 8 MiB"),
+    ] {
+        let error = wrap(&text, Some("shop")).unwrap_err();
+        assert!(error.starts_with(expected), "{error}");
+    }
+}
+
+#[test]
+fn repeated_keys_repeated_objects_and_the_work_of_controllers_are_left_out_with_their_lines() {
+    let text = [
+        object("ConfigMap", "name: a, labels: {v: old}"),
+        object(
+            "ConfigMap",
+            "name: a, namespace: shop, labels: {v: x},\n labels: {v: new}",
+        ),
+        object(
+            "Pod",
+            "name: p, ownerReferences: [{kind: ReplicaSet, name: r, controller: true}]",
+        ),
+        object("ServiceAccount", "name: default"),
+        object("Lease", "name: l, uid: u"),
+    ];
+    let (workloads, notes) = wrap(&text.concat(), None).unwrap();
+    assert_eq!(
+        workloads[0]["spec"]["manifests"],
+        json!([{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "labels": {"v": "new"}}}])
+    );
+    assert_eq!(
+        notes,
+        [
+            "in.yaml:8: key `labels` is repeated: left out its value of line 7",
+            "in.yaml:10: Pod 'p': left out, because ReplicaSet 'r' controls it",
+            "in.yaml:14: ServiceAccount 'default': left out, because every namespace has its own",
+            "in.yaml:18: Lease 'l': left out, because a controller of its cluster made it",
+            "in.yaml:1: ConfigMap 'a': left out, because it is repeated at in.yaml:5",
+        ]
+    );
+}
+
+#[test]
+fn a_large_chart_becomes_workloads_that_name_each_other() {
+    let text = heavy(3, 500) + "\n---\n" + &object("Service", "name: dns, namespace: kube-system");
+    let (workloads, notes) = wrap(&text, Some("shop")).unwrap();
+    let (main, companions) = workloads.split_last().unwrap();
+    let names: Vec<_> = companions
+        .iter()
+        .map(|it| &it["metadata"]["name"])
+        .collect();
+    assert_eq!(names, ["web.part-1", "web.part-2", "web.shop"]);
+    for (index, companion) in companions.iter().enumerate() {
+        assert_eq!(companion["spec"]["bundle"]["main"], main["metadata"]);
+        assert_eq!(
+            main["spec"]["bundle"]["companions"][index],
+            json!({"workload": companion["metadata"], "awaited": true})
+        );
+    }
+    assert!(notes.last().unwrap().contains("--server-side"));
+}
