@@ -62,6 +62,8 @@ struct State {
     refuses: bool,
     /// Cancelled to end the open connections.
     connections: CancellationToken,
+    /// Cancelled to leave the open connections silent for ever.
+    forgotten: CancellationToken,
 }
 
 impl State {
@@ -88,6 +90,7 @@ impl Proxy {
             backward: Flow::Pass,
             refuses: false,
             connections: CancellationToken::new(),
+            forgotten: CancellationToken::new(),
         };
         let (state, changes) = watch::channel(state);
         let listener = TcpListener::bind(address).await?;
@@ -120,6 +123,12 @@ impl Proxy {
         self.state.send_modify(|state| {
             std::mem::take(&mut state.connections).cancel();
         });
+    }
+
+    /// Drops all further bytes of the open connections without closing them, as after a power cut of the target; new ones pass.
+    pub fn forget(&self) {
+        self.state
+            .send_modify(|state| std::mem::take(&mut state.forgotten).cancel());
     }
 
     /// Passes everything again.
@@ -178,6 +187,7 @@ async fn accept(listener: Option<&TcpListener>) -> io::Result<TcpStream> {
 /// Carries one connection until one side ends it or it is cut.
 async fn relay(dialler: TcpStream, target: SocketAddr, changes: watch::Receiver<State>) {
     let cut = changes.borrow().connections.clone();
+    let forgotten = changes.borrow().forgotten.clone();
     let carried = async {
         let target = TcpStream::connect(target).await?;
         // Requests and answers are smaller than a packet. Nagle's algorithm would add 40 ms to each.
@@ -195,9 +205,11 @@ async fn relay(dialler: TcpStream, target: SocketAddr, changes: watch::Receiver<
             ),
         )
     };
+    tokio::pin!(carried);
     tokio::select! {
         () = cut.cancelled() => {}
-        _ended = carried => {}
+        () = forgotten.cancelled() => cut.cancelled().await,
+        _ended = &mut carried => {}
     }
 }
 

@@ -3,6 +3,10 @@
 //!
 //! `cargo test` runs the main stories. Each other story is ignored, with the stage of `.ci/run` that runs it.
 
+#[path = "applications.rs"]
+mod applications;
+#[path = "as_kubectl.rs"]
+mod as_kubectl;
 #[path = "capacity.rs"]
 mod capacity;
 #[path = "chart.rs"]

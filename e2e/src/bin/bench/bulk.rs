@@ -37,6 +37,9 @@ pub(super) struct Arguments {
     /// How many workloads.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(3..=100_000))]
     workloads: u32,
+    /// Use Deployments of two replicas, half of whose pods find no node, and count the requests to one API server.
+    #[arg(long)]
+    crowded: bool,
     /// Print the result as one line of JSON.
     #[arg(long)]
     json: bool,
@@ -56,7 +59,22 @@ struct Outcome {
 /// The objects that the watch on a cluster returned, with the time.
 type Arrivals = UnboundedReceiver<(String, Instant)>;
 
-pub(super) async fn run(Arguments { workloads, json }: Arguments) -> Result<()> {
+pub(super) async fn run(
+    Arguments {
+        workloads,
+        crowded,
+        json,
+    }: Arguments,
+) -> Result<()> {
+    if crowded {
+        let outcome = super::crowded::run(workloads).await?;
+        let text = if json {
+            outcome.to_string()
+        } else {
+            format!("{outcome:#}")
+        };
+        return Ok(writeln!(io::stdout(), "{text}")?);
+    }
     let plans = MEMBERS.map(|name| MemberPlan::new(name).owner("north"));
     let mut fleet = Fleet::start("bench-bulk", plans, Links::Direct).await?;
     fleet.federate().await?;

@@ -13,6 +13,7 @@
 //! [`path`] is what `propagate` and `scale` have in common, [`usage`] what a process uses.
 
 mod bulk;
+mod crowded;
 mod failover;
 mod ledger;
 mod path;
