@@ -329,6 +329,8 @@ fn is_right(shape: &Shape, found: &BTreeMap<String, Objects>, version: &str) -> 
     let hosts: Vec<_> = found.keys().collect();
     match shape.mode {
         "Single" => ensure!(hosts.len() == 1, "it is in {hosts:?}"),
+        // The other tiers stay beside the Service of Redis.
+        _ if shape.name == "web-worker-redis" => ensure!(hosts.len() == 1, "it is in {hosts:?}"),
         _ => ensure!(hosts.len() > 1, "it is in {hosts:?}"),
     }
     let other = if version == "1.0" { "2.0" } else { "1.0" };
