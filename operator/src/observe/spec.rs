@@ -28,11 +28,22 @@ pub(crate) fn spec_of(
     spec: &FederatedWorkloadSpec,
     namespace: &Namespace,
 ) -> Result<WorkloadSpec, SpecError> {
+    let spec = copied_spec(spec, namespace)?;
+    spec.check_health()?;
+    spec.check_as_author()?;
+    Ok(spec)
+}
+
+/// The same without the checks of its author, which may be stricter now than when a copy was written.
+pub(super) fn copied_spec(
+    spec: &FederatedWorkloadSpec,
+    namespace: &Namespace,
+) -> Result<WorkloadSpec, SpecError> {
     let rules = rules_of(&spec.placement)?;
     let checked = WorkloadSpec::new(spec.manifests.clone(), rules, namespace)?;
     let overrides: Vec<Override> = same::read("overrides", &spec.overrides)?;
     check_overrides(&checked.manifests, &overrides)?;
-    let spec = WorkloadSpec {
+    Ok(WorkloadSpec {
         priority: spec.priority,
         preemptible: spec.preemptible,
         health: same::read("health", &spec.health)?,
@@ -58,10 +69,7 @@ pub(crate) fn spec_of(
             hanse_crds::OnImmutable::Recreate => OnImmutable::Recreate,
         },
         ..checked
-    };
-    spec.check_health()?;
-    spec.check_as_author()?;
-    Ok(spec)
+    })
 }
 
 /// Where and how many, in the ledger's types.

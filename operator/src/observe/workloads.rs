@@ -27,7 +27,7 @@ use super::{
     memory::Memories,
     problems::{Accepted, Problem, Problems},
     round::{Round, RoundError, Step},
-    spec::spec_of,
+    spec::copied_spec,
 };
 use crate::{
     authors::Authors,
@@ -217,7 +217,7 @@ impl Observer<'_> {
         if owned.is_some_and(|owned| owned.home != self.cluster.member) {
             // What this cluster's definitions add to a copy that nobody has edited is no edit.
             let synced = newest(written.synced, memory.synced).map(|synced| synced.digest);
-            let plain = spec_of(&object.spec, &key.namespace).ok();
+            let plain = copied_spec(&object.spec, &key.namespace).ok();
             if let Some(mut plain) = plain.filter(|plain| synced == Some(plain.digest())) {
                 plain.choose_edition(before, level);
                 written.spec = Ok(plain);
