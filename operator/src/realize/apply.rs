@@ -127,14 +127,12 @@ impl Round<'_> {
             return self.findings.refuse(subject, &error);
         }
         let mut kept: BTreeSet<ObjectId> = objects.iter().map(|built| built.id.clone()).collect();
-        kept.extend(done.iter().cloned());
+        kept.extend(done.iter().chain(absent).cloned());
         self.prune_early(&kept).await;
-        if self.apply_stages(&objects, elsewhere).await
+        let is_applied = self.apply_stages(&objects, elsewhere).await
             && self.await_companions()
-            && self.leave_namespaces().await
-        {
-            self.prune(&objects, &kept).await;
-        }
+            && self.leave_namespaces().await;
+        self.prune(&objects, &kept, is_applied).await;
     }
 
     /// Returns whether all objects are applied.

@@ -33,7 +33,10 @@ pub(super) async fn release(
         if observed.is_some() && observed < owner.metadata.generation {
             return Ok(false);
         }
-    } else if !id.group_kind().is_custom() || id.namespace.is_empty() {
+    } else if !id.group_kind().is_custom()
+        || id.namespace.is_empty()
+        || id.group_kind().is_keda_scaler()
+    {
         return Ok(true);
     }
     for claim in list(objects, &id.namespace).await? {

@@ -55,10 +55,18 @@ impl Round<'_> {
     /// Removes tasks that moved to another host, and hands over the objects that moved to another workload.
     pub(super) async fn prune_early(&mut self, kept: &BTreeSet<ObjectId>) {
         let manifests = &self.verified.spec().manifests;
-        let (moved, mut inherited): (BTreeSet<_>, BTreeSet<_>) = self
+        let (mut moved, mut inherited): (BTreeSet<_>, BTreeSet<_>) = self
             .leftovers(kept)
             .into_iter()
             .partition(|id| manifests.iter().any(|it| it.id() == id.manifest()));
+        // A task that has ended stays until the ledger knows that.
+        moved.retain(|id| {
+            self.host.live.end(id).is_none_or(|(_, ended)| {
+                self.verified
+                    .manifests()
+                    .all(|(_, written)| written.digest() != ended)
+            })
+        });
         let heirs = self.host.heirs(self.key(), &inherited);
         inherited.retain(|id| heirs.contains_key(&id.manifest()));
         let pending = self
@@ -76,7 +84,12 @@ impl Round<'_> {
     }
 
     /// Removes the objects that left the list, as far as `objects` have taken their place.
-    pub(super) async fn prune(&mut self, objects: &[BuiltObject], kept: &BTreeSet<ObjectId>) {
+    pub(super) async fn prune(
+        &mut self,
+        objects: &[BuiltObject],
+        kept: &BTreeSet<ObjectId>,
+        is_applied: bool,
+    ) {
         let mut leftovers = self.leftovers(kept);
         leftovers.retain(|id| {
             self.verified
@@ -85,11 +98,19 @@ impl Round<'_> {
                 .iter()
                 .all(|it| it.id() != id.manifest())
         });
-        if leftovers.is_empty() {
+        // A missing object may be the successor of a leftover.
+        let is_missing = |it: &BuiltObject| {
+            !is_applied
+                && !self.host.live.is_of(&it.id, self.key())
+                && (it.id.group_kind().pod_pointer().is_some()
+                    || PRUNED_AT_ONCE.contains(&it.id.kind.as_str()))
+        };
+        if leftovers.is_empty() || objects.iter().any(is_missing) {
             return;
         }
-        let unready = self
-            .unready_main()
+        let unready = (!is_applied)
+            .then(|| "all objects are applied".to_owned())
+            .or_else(|| self.unready_sibling())
             .or_else(|| self.unready_successor(objects));
         let mut due = BTreeSet::new();
         for id in leftovers {
@@ -105,7 +126,9 @@ impl Round<'_> {
             heirs: self.host.heirs(self.key(), &due),
             ..self.terms(Departure::Pruned)
         };
-        self.findings.waiting = self.remove_and_record(&due, terms).await;
+        if let Some(pending) = self.remove_and_record(&due, terms).await {
+            self.findings.waiting.get_or_insert(pending);
+        }
     }
 
     fn unready_successor(&self, objects: &[BuiltObject]) -> Option<String> {
@@ -136,13 +159,22 @@ impl Round<'_> {
             .flat_map(|it| references(it.object()))
             .collect();
         // Its successor could not start beside it.
+        let has_host_ports = live
+            .as_ref()
+            .map(|it| it["spec"].to_string())
+            .is_some_and(|spec| {
+                spec.contains(r#""hostPort":"#) || spec.contains(r#""hostNetwork":true"#)
+            });
         let shares_claim = live.is_some_and(|live| {
             references(&live.into())
                 .intersection(&used)
                 .any(|it| it.group_kind.is_volume())
         });
-        let must_stop =
-            runs && (self.verified.is_single() || self.verified.is_idle() || shares_claim);
+        let must_stop = runs
+            && (self.verified.is_single()
+                || self.verified.is_idle()
+                || shares_claim
+                || has_host_ports);
         if must_stop || PRUNED_AT_ONCE.contains(&id.kind.as_str()) || self.host.live.is_gone(id) {
             return None;
         }

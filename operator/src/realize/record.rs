@@ -22,8 +22,8 @@ pub(super) struct Record {
     pub(super) prepared: bool,
     /// Objects that are no longer part of the workload and stay, each with the reason.
     pub(super) left: Vec<String>,
-    /// When this process first saw the decision.
-    pub(super) since: Instant,
+    /// Since when it waits for a companion.
+    pub(super) awaits_since: Option<Instant>,
 }
 
 impl Record {
@@ -36,7 +36,7 @@ impl Record {
             objects: BTreeMap::new(),
             prepared: false,
             left: Vec::new(),
-            since: Instant::now(),
+            awaits_since: None,
         }
     }
 

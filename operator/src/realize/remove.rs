@@ -131,6 +131,13 @@ async fn remove_one(
     }
     // The marks stay: if the workload comes back, it finds its data.
     if let Some(why) = retention(&object, terms.departure) {
+        // No lease will stop it any more, and its workload goes on.
+        if entry.stop.is_some()
+            && terms.departure != Departure::Deleted
+            && let Some(pending) = ends(objects, id, entry, &object).await?
+        {
+            return Ok(Fate::Going(pending));
+        }
         if is_guest {
             namespace::keep(&objects.client, &id.namespace).await?;
         }
@@ -175,7 +182,7 @@ fn stop_of(entry: &Entry, object: &DynamicObject) -> Option<Stop> {
     entry.stop.or_else(said)
 }
 
-/// Stops what an object runs that existed before its workload, of which another copy starts elsewhere. Returns what it waits for; `None` once
+/// Stops an object that stays although another copy of it starts. Returns why it is not stopped yet; `None` once
 /// nothing of it runs.
 async fn ends(
     objects: &Objects,

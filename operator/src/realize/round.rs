@@ -104,8 +104,6 @@ impl Host {
         let tasks = tasks_here(&verified);
         self.learn_rules(&verified);
         let addresses = stale_addresses(&verified);
-        // A task that has just moved to another host is removed below, and must not run again there.
-        let ended = self.newly_ended(key, placement, &tasks);
         let findings = self.apply_and_note(key, build(verified)).await;
         let mut report = self.assess(key, placement);
         findings.explain(&mut report);
@@ -121,12 +119,7 @@ impl Host {
         }
         self.report(key, report);
         self.wake_main(key);
-        let ended = if ended.is_empty() {
-            self.newly_ended(key, placement, &tasks)
-        } else {
-            ended
-        };
-        for command in ended {
+        for command in self.newly_ended(key, placement, &tasks) {
             if !self.confirm_ended(command).await {
                 return Next::Retry;
             }
@@ -319,6 +312,9 @@ impl Host {
                 return Next::Done;
             }
             if let Some(other) = self.removal_awaits(key, &inventory) {
+                if self.hand_over(key, inventory).await.is_err() {
+                    return Next::Retry;
+                }
                 self.report_removal(
                     key,
                     removal.epoch,

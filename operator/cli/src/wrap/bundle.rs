@@ -54,12 +54,22 @@ impl Chart<'_> {
         let mut parts = self.overflow(&mut main, self.namespace);
         for (namespace, mut items) in namespaces {
             parts.extend(self.overflow(&mut items, namespace.as_deref()));
-            // Releases of one name in several namespaces may all have objects in kube-system.
-            parts.push(Part {
-                name: self.part_name(namespace.as_deref()),
-                namespace,
-                items,
+            // Every host needs the roles and agents, wherever the replicas and Jobs of that namespace run.
+            let has_placed = items.iter().any(Item::is_placed);
+            let (everywhere, placed): (Vec<_>, Vec<_>) = items.into_iter().partition(|it| {
+                !has_placed
+                    || it.is_movable()
+                    || ["DaemonSet", "ServiceAccount"].contains(&it.manifest.kind.as_str())
             });
+            for (suffix, items) in [("", everywhere), (".pods", placed)] {
+                if !items.is_empty() {
+                    parts.push(Part {
+                        name: self.part_name(namespace.as_deref()) + suffix,
+                        namespace: namespace.clone(),
+                        items,
+                    });
+                }
+            }
         }
         if parts.len() > MAX_COMPANIONS {
             return Err(format!(
@@ -172,6 +182,7 @@ impl Chart<'_> {
         parts
     }
 
+    /// Releases of one name in several namespaces may all have objects in kube-system.
     fn part_name(&self, namespace: Option<&str>) -> String {
         match self.namespace.filter(|_| namespace != self.namespace) {
             Some(main) => format!("{}.{main}", self.name),
@@ -183,7 +194,7 @@ impl Chart<'_> {
 impl Item {
     /// Whether the mode decides where it is, as opposed to being in every host.
     fn is_placed(&self) -> bool {
-        self.manifest.group_kind().pod_pointer().is_some()
+        (self.manifest.group_kind().pod_pointer().is_some() && self.manifest.kind != "DaemonSet")
             || self.manifest.is_scalable()
             || self.manifest.is_external()
     }

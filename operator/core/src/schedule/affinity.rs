@@ -10,7 +10,7 @@ use super::Exclusion;
 use crate::{
     id::{MemberName, ObjectName, WorkloadKey},
     state::{State, Workload},
-    workload::PlacementRules,
+    workload::{Mode, PlacementRules},
 };
 
 /// The reason against a member that does not run what the workload is to run beside.
@@ -78,7 +78,8 @@ impl<'a> Affinity<'a> {
         let runs = |name| placements.get(&neighbour(self.key, name), member).is_some();
         if let Some(main) = &self.main
             && placements.get(main, member).is_none()
-            && self.state.prepared.get(main, member).is_none()
+            && (self.state.prepared.get(main, member).is_none()
+                || self.state.workloads.get(self.key)?.spec.placement.mode != Mode::Duplicated)
             && (!is_placed || placements.has(main))
         {
             let message = format!(

@@ -89,7 +89,14 @@ impl WorkloadSpec {
         let max = match id.group_kind.is_keda_scaler() {
             false => max?,
             true if !self.has_edition() => return None,
-            true if self.placement.mode == Mode::Single => 1,
+            true if self.placement.mode == Mode::Single => {
+                return Some(Autoscaler {
+                    id,
+                    target,
+                    min: 1,
+                    max: 1,
+                });
+            }
             true => max.unwrap_or(KEDA_MAX),
         };
         Some(Autoscaler {

@@ -106,18 +106,16 @@ impl Manifest {
         )
     }
 
-    /// Why a host must leave this object in place; `None` if it may be deleted. An object that runs pods always goes with a move.
+    /// Why a host must leave this object in place; `None` if it may be deleted. An object that runs pods goes with a move.
     #[must_use]
     pub fn retention(&self, departure: Departure) -> Option<String> {
         if departure == Departure::Moved {
-            if matches!(
-                self.stop(),
-                Ok(Some(Stop::Scale | Stop::Suspend | Stop::Delete))
-            ) {
-                return None;
-            }
-            if self.is_external() {
+            let stop = self.stop().ok().flatten();
+            if self.is_external() && stop != Some(Stop::Delete) {
                 return Some("it stands for a resource outside the cluster".to_owned());
+            }
+            if stop.is_some_and(|it| it != Stop::Nothing) {
+                return None;
             }
         }
         self.keep_annotation(departure)
@@ -162,5 +160,57 @@ impl GroupKind {
         self.is("", "PersistentVolumeClaim")
             || self.is("", "PersistentVolume")
             || self.is("snapshot.storage.k8s.io", "VolumeSnapshot")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_object_stays_for_the_departures_that_its_kind_and_annotations_name() {
+        for (version, kind, annotations, expected) in [
+            (
+                "s3.services.k8s.aws/v1",
+                "Bucket",
+                json!({}),
+                [true, false, false],
+            ),
+            (
+                "infra.contrib.fluxcd.io/v1",
+                "Terraform",
+                json!({"hanse.dev/stop": "Suspend"}),
+                [true, false, false],
+            ),
+            (
+                "s3.services.k8s.aws/v1",
+                "Bucket",
+                json!({EXTERNAL_ANNOTATION: "None"}),
+                [false; 3],
+            ),
+            (
+                "apps/v1",
+                "Deployment",
+                json!({"helm.sh/resource-policy": "keep"}),
+                [false, true, true],
+            ),
+            (
+                "v1",
+                "Secret",
+                json!({"argocd.argoproj.io/sync-options": "Delete=false"}),
+                [true, false, true],
+            ),
+        ] {
+            let object = json!({"apiVersion": version, "kind": kind, "metadata": {"name": "a", "annotations": annotations}});
+            let manifest = Manifest::try_from(object).unwrap();
+            assert_eq!(
+                [Departure::Moved, Departure::Pruned, Departure::Deleted]
+                    .map(|it| manifest.retention(it).is_some()),
+                expected,
+                "{kind} {annotations}"
+            );
+        }
     }
 }
