@@ -153,7 +153,13 @@ impl Host {
             }
             // Workloads whose row is gone are marked too: their round drops their report and deletes nothing.
             if let Some(last) = &last {
-                agenda.mark_first(slice.changed_here(last).cloned());
+                // Missing replicas come before surplus ones. The successor of a `Single` waits for its removal.
+                let is_awaited = |key: &&WorkloadKey| {
+                    slice.placements.contains_key(*key)
+                        || slice.removals.get(*key).is_some_and(|it| it.stops)
+                };
+                agenda.mark_all(slice.changed_here(last).cloned());
+                agenda.mark_first(slice.changed_here(last).filter(is_awaited).cloned());
                 self.forget_reports(&slice, slice.changed_here(last));
             } else {
                 let here = slice.placements.keys().chain(slice.removals.keys());

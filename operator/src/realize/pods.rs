@@ -40,6 +40,11 @@ impl Host {
         true
     }
 
+    /// The extra wait before pods are asked again, which bounds these rounds to 25 a second.
+    pub(super) fn crowding(&self) -> Duration {
+        Duration::from_millis(40 * self.unready_since.lock().len() as u64)
+    }
+
     /// The objects of a workload whose pods are not ready.
     fn unready(&self, key: &WorkloadKey) -> Vec<Value> {
         let rules = self.rules(key);

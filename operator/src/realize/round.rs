@@ -124,7 +124,10 @@ impl Host {
                 return Next::Retry;
             }
         }
-        findings.next(asks_again)
+        match findings.next(asks_again) {
+            Next::After(wait) if asks_again => Next::After(wait + self.crowding()),
+            next => next,
+        }
     }
 
     /// The warnings about claims that existed when the workload started here.
