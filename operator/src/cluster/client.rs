@@ -1,11 +1,19 @@
 //! A client that notices dead connections and obeys `Retry-After`.
 
-use std::time::Duration;
+use std::{
+    task::{Context, Poll},
+    time::Duration,
+};
 
+use futures::future::BoxFuture;
 use hanse_crds::names;
-use hyper::{Method, Request, StatusCode, header::RETRY_AFTER};
-use kube::{Client, Config, client::Body, runtime::watcher};
-use tower::service_fn;
+use hyper::{Method, Request, Response, StatusCode, header::RETRY_AFTER};
+use kube::{
+    Client, Config,
+    client::{Body, ClientBuilder},
+    runtime::watcher,
+};
+use tower::{Service, layer::layer_fn};
 
 /// A connection that is opened before kube-proxy has written its rules, as after a power cut, never gets an answer. Only a new one
 /// does. Two seconds allow for one lost SYN.
@@ -33,18 +41,34 @@ pub fn connect(mut config: Config) -> Result<Client, kube::Error> {
     config.connect_timeout = Some(CONNECT_TIMEOUT);
     config.read_timeout = Some(READ_TIMEOUT);
     config.reset_reader_on_write = true;
-    Client::try_from(config).map(pausing)
+    Ok(ClientBuilder::try_from(config)?
+        .with_layer(&layer_fn(Pausing))
+        .build())
 }
 
 /// Hands a 429 to its caller only after `Retry-After`, so that no retry comes earlier. The probe gets it at once: it is an answer.
-fn pausing(client: Client) -> Client {
-    let namespace = client.default_namespace().to_owned();
-    let probe = format!("/federations/{}", names::FEDERATION_NAME);
-    let service = service_fn(move |request: Request<Body>| {
-        let client = client.clone();
-        let is_probe = request.method() == Method::GET && request.uri().path().ends_with(&probe);
-        async move {
-            let response = client.send(request).await?;
+struct Pausing<S>(S);
+
+impl<S, B> Service<Request<Body>> for Pausing<S>
+where
+    S: Service<Request<Body>, Response = Response<B>, Future: Send + 'static>,
+    B: Send,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = BoxFuture<'static, Result<S::Response, S::Error>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.0.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let collection = request.uri().path().strip_suffix(names::FEDERATION_NAME);
+        let is_probe = request.method() == Method::GET
+            && collection.is_some_and(|it| it.ends_with("/federations/"));
+        let answer = self.0.call(request);
+        Box::pin(async move {
+            let response = answer.await?;
             if response.status() == StatusCode::TOO_MANY_REQUESTS && !is_probe {
                 let seconds = response
                     .headers()
@@ -53,10 +77,9 @@ fn pausing(client: Client) -> Client {
                 tokio::time::sleep(Duration::from_secs(seconds.unwrap_or(1)).min(LONGEST_PAUSE))
                     .await;
             }
-            Ok::<_, kube::Error>(response)
-        }
-    });
-    Client::new(service, namespace)
+            Ok(response)
+        })
+    }
 }
 
 #[cfg(test)]
@@ -71,13 +94,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_429_delays_the_retry_and_counts_as_an_answer() {
-        let busy = service_fn(|_: Request<Body>| async {
-            hyper::Response::builder()
+        let busy = tower::service_fn(|_: Request<Body>| async {
+            Response::builder()
                 .status(429)
                 .header(RETRY_AFTER, "3")
                 .body(Body::from(b"Too many requests".to_vec()))
         });
-        let client = pausing(Client::new(busy, "default"));
+        let client = Client::new(Pausing(busy), "default");
         let began = Instant::now();
         let answer = bounded(Api::<Pod>::default_namespaced(client.clone()).get("web")).await;
         assert!(matches!(answer, Err(CallError::Throttled)), "{answer:?}");
