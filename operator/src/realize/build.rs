@@ -147,28 +147,10 @@ fn built_object(
     stop: Option<Stop>,
 ) -> BuiltObject {
     let placement = verified.placement();
-    let target = ScaleTarget::Object(manifest.id());
+
     let idle = verified.is_idle();
-    let count = manifest.scale_path().map(|path| {
-        let replicas = if idle && stop.is_some() {
-            0
-        } else {
-            verified.share().of(&target)
-        };
-        let is_partial = replicas == 0 || replicas < verified.spec().counts().of(&target);
-        Count {
-            path,
-            replicas,
-            is_partial,
-        }
-    });
     let mut object = Value::from(manifest.object());
-    if let Some(count) = &count {
-        count.path.set(&mut object, json!(count.replicas));
-        if count.is_partial && object["spec"][CLAIM_POLICY]["whenScaled"] == "Delete" {
-            object["spec"][CLAIM_POLICY]["whenScaled"] = json!("Retain");
-        }
-    }
+    let count = set_count(&mut object, verified, manifest, idle && stop.is_some());
     if id.is("rbac.authorization.k8s.io", "RoleBinding") {
         rename_subjects(
             &mut object,
@@ -229,6 +211,31 @@ fn built_object(
         object,
         id,
     }
+}
+
+/// Writes the replicas of this host into an object that scales.
+fn set_count(
+    object: &mut Value,
+    verified: &Verified<'_>,
+    manifest: &Manifest,
+    is_stopped: bool,
+) -> Option<Count> {
+    let (path, target) = (manifest.scale_path()?, ScaleTarget::Object(manifest.id()));
+    let replicas = if is_stopped {
+        0
+    } else {
+        verified.share().of(&target)
+    };
+    let is_partial = replicas == 0 || replicas < verified.spec().counts().of(&target);
+    path.set(object, json!(replicas));
+    if is_partial && object["spec"][CLAIM_POLICY]["whenScaled"] == "Delete" {
+        object["spec"][CLAIM_POLICY]["whenScaled"] = json!("Retain");
+    }
+    Some(Count {
+        path,
+        replicas,
+        is_partial,
+    })
 }
 
 /// Takes out what only the host's controllers write: if Hanse set it back, they would write it again, without end.

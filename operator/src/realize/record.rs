@@ -22,7 +22,7 @@ pub(super) struct Record {
     pub(super) prepared: bool,
     /// Objects that are no longer part of the workload and stay, each with the reason.
     pub(super) left: Vec<String>,
-    /// Since when it waits for a companion.
+    /// The start of its wait for a companion.
     pub(super) awaits_since: Option<Instant>,
 }
 
