@@ -440,6 +440,7 @@ fn as_written(object: &Value) -> Value {
         "/metadata/annotations",
         "/metadata/labels",
         "/spec/selector/matchLabels",
+        "/spec/template/metadata/annotations",
         "/spec/template/metadata/labels",
     ];
     for place in marked {
