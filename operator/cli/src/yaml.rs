@@ -199,6 +199,11 @@ mod tests {
         );
     }
 
+    #[test]
+    fn a_first_character_that_begins_like_a_byte_order_mark_is_text() {
+        assert_eq!(read("\u{ff21}: 1"), Ok(vec![json!({"\u{ff21}": 1})]));
+    }
+
     fn values() -> impl Strategy<Value = Value> {
         let word = prop_oneof![
             "[yYnNoOfF0-9.+_exbE~<-]{0,6}",

@@ -6,7 +6,7 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use libyaml_safer::{EventData, Parser, ScalarStyle};
+use libyaml_safer::{Encoding, EventData, Parser, ScalarStyle};
 use serde_json::{Map, Value};
 
 use super::scalar::plain;
@@ -40,6 +40,8 @@ pub(super) fn parse(
     budget: &mut usize,
 ) -> Result<Vec<Document>, String> {
     let mut parser = Parser::new();
+    // Left to detect the encoding, the parser takes every first character from U+F000 on for a damaged byte order mark.
+    parser.set_encoding(Encoding::Utf8);
     parser.set_input(text.trim_start_matches('\u{feff}').as_bytes());
     let mut reader = Reader {
         parser,
