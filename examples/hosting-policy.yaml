@@ -5,7 +5,8 @@
 # This one allows much, for a first try: every owner in the federation, from any of its namespaces, but only
 # these kinds. Each tenant gets a namespace of its own here, `<owner>--<namespace>`, with restricted pod security, and its pods
 # reach only one another, DNS and public addresses.
-# If you delete the policy, the workloads that it allowed move elsewhere.
+# If you delete the policy, the workloads that it allowed move elsewhere, or end after 60 s.
+# For owners that you do not trust, start from hosting-policy-strict.yaml.
 apiVersion: hanse.dev/v1alpha1
 kind: HostingPolicy
 metadata:

@@ -30,6 +30,8 @@ pub const SURVIVABLE: &str = "Survivable";
 pub const SYNCED: &str = "Synced";
 /// Hosting policy: the ledger has what is granted.
 pub const PUBLISHED: &str = "Published";
+/// Hosting policy: no grant leaves a limit open.
+pub const LIMITED: &str = "Limited";
 /// Federation: a majority of voters is in contact, so decisions can be made.
 pub const QUORATE: &str = "Quorate";
 /// Federation: this member's stream to the leader is open.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     condition::Condition,
-    schema::{self, DNS_LABEL, DNS_LABEL_OR_ALL, MAX_SAFE_INTEGER},
+    schema::{self, DNS_LABEL, DNS_LABEL_OR_ALL, DURATION, MAX_SAFE_INTEGER},
 };
 
 /// What other owners may run in this cluster.
@@ -24,7 +24,7 @@ use crate::{
     category = "hanse",
     derive = "PartialEq",
     doc = "What other owners may run in this cluster. Without a grant nothing of theirs runs here; the owner's own \
-           workloads need none. Several policies add up. Deleting one moves away what only it had granted.",
+           workloads need none. Several policies add up. Deleting a policy ends the workloads that only it had granted.",
     printcolumn(
         name = "Published",
         type_ = "string",
@@ -129,6 +129,56 @@ pub struct Grant {
     /// more, so do not grant that kind.
     #[serde(default)]
     pub egress: Egress,
+    /// The most namespaces of each guest owner that may have workloads in this cluster. A namespace that already has workloads here
+    /// stays when the limit is lowered. Absent: no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 100_000))]
+    pub max_namespaces: Option<i32>,
+    /// The most Services of type `LoadBalancer` of each guest owner in this cluster. Absent: no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 100_000))]
+    pub max_load_balancers: Option<i32>,
+    /// The most node ports of each guest owner in this cluster, including the node ports of load balancers. Absent: no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 100_000))]
+    pub max_node_ports: Option<i32>,
+    /// The priority classes that pods may name, at most 64. Empty: none. Absent: all. Classes that start with `system-` are never allowed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 64),
+        inner(
+            length(min = 1, max = 253),
+            regex(pattern = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$")
+        )
+    )]
+    #[x_kube(merge_strategy = ListMerge::Set)]
+    pub priority_classes: Option<BTreeSet<String>>,
+    /// The host names that Ingresses, Gateways, routes and external-dns annotations may claim, at most 64. `*.example.com` allows all
+    /// names below `example.com`. A rule without a host name needs `*`. Empty: none. Absent: all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 64),
+        inner(
+            length(min = 1, max = 253),
+            regex(pattern = r"^(\*|(\*\.)?[a-z0-9]([-a-z0-9.]*[a-z0-9])?)$")
+        )
+    )]
+    #[x_kube(merge_strategy = ListMerge::Set)]
+    pub hostnames: Option<BTreeSet<String>>,
+    /// The annotation keys that Services, Ingresses, Gateways, routes and service accounts may have, at most 64. A trailing `*` makes a
+    /// prefix, as in `prometheus.io/*`. `hanse.dev/*` and `helm.sh/*` are always allowed. Absent: all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 64),
+        inner(length(min = 1, max = 317), regex(pattern = r"^[-A-Za-z0-9_./]*\*?$"))
+    )]
+    #[x_kube(merge_strategy = ListMerge::Set)]
+    pub annotations: Option<BTreeSet<String>>,
+    /// How long a workload may run on after this grant is withdrawn or this member is revoked, such as `0s`, `10m` or `24h`. Then its
+    /// objects are deleted, and its claims stay. Defaults to `60s`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 6), regex(pattern = DURATION))]
+    pub notice_period: Option<String>,
 }
 
 /// Whom the pods of a guest may reach.
@@ -233,7 +283,7 @@ pub struct HostingPolicyStatus {
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub grants: Vec<GrantStatus>,
     /// `Published`: the ledger has what is granted, and the federation plans with it. What is granted is enforced here
-    /// whether or not it is published.
+    /// whether or not it is published. `Limited`: no grant leaves a limit open; otherwise the message lists the open limits.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

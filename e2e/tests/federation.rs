@@ -50,6 +50,7 @@ async fn workloads_run_only_in_clusters_whose_owners_consent() -> Result<()> {
     fleet.delete_workload(HOME, &WEB).await?;
     fleet.delete_workload(HOME, &BAD).await?;
     fleet.await_shares("nothing is left", &WEB, &[]).await?;
+    crate::refusals::guests::a_host_limits_and_ends_its_guests(&mut fleet).await?;
     fleet.end().await
 }
 

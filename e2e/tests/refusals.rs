@@ -1,6 +1,9 @@
 //! A share that one member refuses moves to other members.
 //! Runs in the fleet of `quiet.rs`.
 
+#[path = "refusals/guests.rs"]
+pub(crate) mod guests;
+
 use anyhow::{Result, ensure};
 use hanse_e2e::{
     Fleet, SOON, Workload, await_condition,

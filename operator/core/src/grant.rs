@@ -3,10 +3,26 @@
 //! The same [`Grant`] is evaluated twice. The planner reads the summary in the ledger, so that it plans nothing that
 //! would be refused; the host's operator reads the `HostingPolicy` objects of its own cluster, and that decides.
 
+mod fields;
+#[cfg(test)]
+mod host_tests;
+mod hosting;
+mod hostnames;
+mod stay;
+mod usage;
+mod warnings;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::{
+    fields::{NotListed, takes_traffic},
+    hosting::{DEFAULT_NOTICE_SECONDS, HostRules, Hosting},
+    stay::{Notice, Stay},
+    usage::{OverLimit, Usage},
+    warnings::warnings,
+};
 use crate::{
     id::{Namespace, OwnerName, WorkloadKey},
     level::Level,

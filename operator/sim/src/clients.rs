@@ -302,6 +302,7 @@ fn anyone() -> HostingPolicy {
         pod_security: PodSecurity::Privileged,
         quota: BTreeMap::new(),
         egress: hanse_crds::Egress::Public,
+        ..Grant::default()
     };
     let grants = vec![grant];
     HostingPolicy::new("anyone", HostingPolicySpec { grants })

@@ -8,7 +8,10 @@ use std::sync::Arc;
 
 use hanse_core::{
     command::Command,
-    grant::{Egress, Grant, GrantedNamespaces, Grantee, GuestLimits, PodSecurity},
+    grant::{
+        Egress, Grant, GrantedNamespaces, Grantee, GuestLimits, HostRules, Hosting, PodSecurity,
+        warnings,
+    },
     id::ParseIdError,
     state::Outcome,
     workload::GroupKind,
@@ -33,23 +36,28 @@ pub(super) async fn run(
 ) {
     let observe = async {
         tokio::join!(
-            collect(policies, terms.grants()),
+            collect(policies, terms),
             publish(uplink, terms.grants().subscribe(), terms.publication())
         )
     };
     stop.run_until_cancelled(observe).await;
 }
 
-async fn collect(
-    policies: &Watched<HostingPolicy>,
-    grants: &watch::Sender<Option<Arc<Vec<Grant>>>>,
-) {
+async fn collect(policies: &Watched<HostingPolicy>, terms: &TermsSender) {
     policies.completed().await;
     let mut version = policies.version();
     loop {
         version.borrow_and_update();
-        let all = all_grants(policies);
-        grants.send_if_modified(|known| {
+        let hosting = hosting(policies);
+        let all: Vec<_> = hosting
+            .grants
+            .iter()
+            .map(|(grant, _)| grant.clone())
+            .collect();
+        if terms.hosting().borrow().as_deref() != Some(&hosting) {
+            terms.hosting().send_replace(Some(Arc::new(hosting)));
+        }
+        terms.grants().send_if_modified(|known| {
             let changed = known.as_deref() != Some(&all);
             if changed {
                 tracing::info!(grants = all.len(), "the grants of this cluster changed");
@@ -97,19 +105,22 @@ pub(crate) fn named_grants(policies: &Watched<HostingPolicy>) -> Vec<NamedGrant>
     all
 }
 
-fn all_grants(policies: &Watched<HostingPolicy>) -> Vec<Grant> {
+fn hosting(policies: &Watched<HostingPolicy>) -> Hosting {
+    let mut hosting = Hosting::default();
     for ((_, name), policy) in policies.all() {
-        let read = policy.and_then(|policy| grants_of(&policy).map_err(|error| error.to_string()));
-        if let Err(error) = read {
-            tracing::warn!(
-                policy = name,
-                error,
-                "the policy cannot be read and grants nothing"
-            );
+        match policy.and_then(|it| grants_with_rules(&it).map_err(|error| error.to_string())) {
+            Ok(grants) => hosting.grants.extend(grants),
+            Err(error) => {
+                hosting.is_partial = true;
+                tracing::warn!(
+                    policy = name,
+                    error,
+                    "the policy cannot be read and grants nothing"
+                );
+            }
         }
     }
-    let named = named_grants(policies).into_iter();
-    named.map(|named| named.grant).collect()
+    hosting
 }
 
 async fn publish(
@@ -162,6 +173,39 @@ pub(crate) fn grants_of(policy: &HostingPolicy) -> Result<Vec<Grant>, ParseIdErr
     policy.spec.grants.iter().map(grant_of).collect()
 }
 
+/// The warnings about the grants of a policy.
+pub(crate) fn warnings_of(policy: &HostingPolicy) -> Vec<String> {
+    let grants = grants_with_rules(policy).unwrap_or_default();
+    let named = grants.iter().zip(policy.spec.grant_names());
+    named
+        .flat_map(|((grant, rules), name)| {
+            let found = warnings(grant, rules).into_iter();
+            found.map(move |warning| format!("grant '{name}' {warning}"))
+        })
+        .collect()
+}
+
+fn grants_with_rules(policy: &HostingPolicy) -> Result<Vec<(Grant, HostRules)>, ParseIdError> {
+    let written = policy.spec.grants.iter();
+    written
+        .map(|it| Ok((grant_of(it)?, rules_of(it))))
+        .collect()
+}
+
+fn rules_of(written: &WrittenGrant) -> HostRules {
+    let count = |most: i32| u32::try_from(most).unwrap_or(0);
+    let seconds = |text| u32::try_from(humantime::parse_duration(text).ok()?.as_secs()).ok();
+    HostRules {
+        max_namespaces: written.max_namespaces.map(count),
+        max_load_balancers: written.max_load_balancers.map(count),
+        max_node_ports: written.max_node_ports.map(count),
+        priority_classes: written.priority_classes.clone(),
+        hostnames: written.hostnames.clone(),
+        annotations: written.annotations.clone(),
+        notice_seconds: written.notice_period.as_deref().and_then(seconds),
+    }
+}
+
 fn grant_of(written: &WrittenGrant) -> Result<Grant, ParseIdError> {
     let WrittenGrant {
         name: _,
@@ -172,6 +216,7 @@ fn grant_of(written: &WrittenGrant) -> Result<Grant, ParseIdError> {
         pod_security,
         quota,
         egress,
+        ..
     } = written;
     let named = || {
         namespaces
@@ -231,6 +276,7 @@ mod tests {
             pod_security: WrittenLevel::Baseline,
             quota: [("pods".to_owned(), "50".to_owned())].into(),
             egress: hanse_crds::Egress::Any,
+            ..WrittenGrant::default()
         };
         HostingPolicy::new(
             "guests",
@@ -255,6 +301,20 @@ mod tests {
                 egress: Egress::Any,
             },
         }
+    }
+
+    #[test]
+    fn the_rules_of_the_host_do_not_change_the_published_grant() {
+        let open = policy("acme", &["shop"], Some("guests"));
+        let mut limited = open.clone();
+        limited.spec.grants[0].max_node_ports = Some(0);
+        limited.spec.grants[0].notice_period = Some("2m".into());
+        assert_eq!(grants_of(&limited), grants_of(&open));
+        let rules = rules_of(&limited.spec.grants[0]);
+        assert_eq!(
+            (rules.max_node_ports, rules.notice_seconds),
+            (Some(0), Some(120))
+        );
     }
 
     #[test]

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use hanse_core::{command::Attributes, grant::Grant};
+use hanse_core::{
+    command::Attributes,
+    grant::{Grant, Hosting},
+};
 use tokio::sync::watch;
 
 /// Whether the ledger has this cluster's grants.
@@ -32,6 +35,8 @@ impl Publication {
 pub struct Terms {
     /// What other owners may run here.
     pub grants: watch::Receiver<Option<Arc<Vec<Grant>>>>,
+    /// The same grants with the rules that are not published.
+    pub hosting: watch::Receiver<Option<Arc<Hosting>>>,
     /// The attributes of this cluster, in particular its jurisdiction.
     pub attributes: watch::Receiver<Option<Arc<Attributes>>>,
     /// Whether the ledger has the grants.
@@ -42,6 +47,7 @@ pub struct Terms {
 #[derive(Debug)]
 pub struct TermsSender {
     grants: watch::Sender<Option<Arc<Vec<Grant>>>>,
+    hosting: watch::Sender<Option<Arc<Hosting>>>,
     attributes: watch::Sender<Option<Arc<Attributes>>>,
     publication: watch::Sender<Publication>,
 }
@@ -49,6 +55,10 @@ pub struct TermsSender {
 impl TermsSender {
     pub(super) fn grants(&self) -> &watch::Sender<Option<Arc<Vec<Grant>>>> {
         &self.grants
+    }
+
+    pub(super) fn hosting(&self) -> &watch::Sender<Option<Arc<Hosting>>> {
+        &self.hosting
     }
 
     pub(super) fn attributes(&self) -> &watch::Sender<Option<Arc<Attributes>>> {
@@ -64,15 +74,18 @@ impl TermsSender {
 #[must_use]
 pub fn terms() -> (TermsSender, Terms) {
     let (grants, grants_out) = watch::channel(None);
+    let (hosting, hosting_out) = watch::channel(None);
     let (attributes, attributes_out) = watch::channel(None);
     let (publication, publication_out) = watch::channel(Publication::default());
     let sender = TermsSender {
         grants,
+        hosting,
         attributes,
         publication,
     };
     let terms = Terms {
         grants: grants_out,
+        hosting: hosting_out,
         attributes: attributes_out,
         publication: publication_out,
     };

@@ -28,7 +28,7 @@ use crate::{
     authors::Authors,
     cluster::{
         Cluster,
-        agenda::{Agenda, backoff},
+        agenda::{Agenda, Next, backoff},
     },
     identity::KeptMembership,
     observe::Terms,
@@ -80,7 +80,7 @@ pub async fn run(
 }
 
 impl Host {
-    /// Realizes once the slice and the terms are known. Without them nothing may be applied or removed.
+    /// Realizes once the slice and the terms are known. Until then nothing is applied, and only guests under notice are removed.
     async fn follow(&self, agenda: &Agenda<WorkloadKey>, stop: &CancellationToken) {
         let known = async {
             // The senders live as long as this process, so the waits end only with a value.
@@ -94,17 +94,24 @@ impl Host {
             let _ = grants.wait_for(Option::is_some).await;
             let _ = attributes.wait_for(Option::is_some).await;
         };
-        let Some(()) = stop.run_until_cancelled(known).await else {
-            return;
-        };
-        let round = |key| {
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => return,
+            () = known => {}
+            () = self.serve_notices(stop).boxed() => return,
+        }
+        let round = |key: WorkloadKey| {
             self.cluster.backlog.is(agenda.waiting_first());
-            self.round(key)
+            async move {
+                self.with_notice(&key, Box::pin(self.round(key.clone())))
+                    .await
+            }
         };
         tokio::join!(
             agenda.work(ROUNDS, stop, round),
             stop.run_until_cancelled(self.follow_slice(agenda)),
             stop.run_until_cancelled(self.follow_terms(agenda)),
+            stop.run_until_cancelled(self.follow_guests(agenda)),
             stop.run_until_cancelled(self.follow_lease(agenda)),
             stop.run_until_cancelled(self.answer_trials()),
             stop.run_until_cancelled(self.autoscalers.follow(
@@ -114,6 +121,43 @@ impl Host {
             )),
             stop.run_until_cancelled(self.ask_about_strays()),
         );
+    }
+
+    /// Ends guests in a process that has no slice: it may be cut off, or revoked.
+    async fn serve_notices(&self, stop: &CancellationToken) {
+        let agenda = Agenda::new();
+        let round = |key| async move { self.with_notice(&key, async { Next::Done }).await };
+        tokio::join!(
+            agenda.work(ROUNDS, stop, round),
+            self.follow_guests(&agenda)
+        );
+    }
+
+    /// Marks all guests at the start, when a policy changes, and when this member is revoked or attached again.
+    async fn follow_guests(&self, agenda: &Agenda<WorkloadKey>) {
+        let (mut hosting, mut standing) = (self.terms.hosting.clone(), self.uplink.standing());
+        loop {
+            hosting.mark_unchanged();
+            let revoked = standing.borrow().revoked;
+            let mut keys: Vec<_> = self.inventories.lock().keys().cloned().collect();
+            keys.extend(
+                self.slice()
+                    .iter()
+                    .flat_map(|it| it.placements.keys().cloned()),
+            );
+            agenda.mark_all(
+                keys.into_iter()
+                    .filter(|key| key.owner != self.cluster.owner),
+            );
+            let is_open = tokio::select! {
+                biased;
+                changed = hosting.changed() => changed.is_ok(),
+                changed = standing.wait_for(|it| it.revoked != revoked) => changed.is_ok(),
+            };
+            if !is_open {
+                return;
+            }
+        }
     }
 
     /// Reads what was applied here before, and watches it.

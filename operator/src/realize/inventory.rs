@@ -11,6 +11,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
+    grant::Stay,
     id::{Epoch, FederationId, Generation, PublicKey, WorkloadKey},
     slice::FederationView,
     workload::{Bundle, GroupKind, ScalePath, Stop},
@@ -58,9 +59,16 @@ pub(super) struct Inventory {
     /// The namespace that Hanse made for a guest, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) made_namespace: Option<String>,
+    /// The usage and the notice of a guest.
+    #[serde(default, skip_serializing_if = "is_blank")]
+    pub(super) stay: Stay,
     /// Whether it is stored in format 1, so that its objects may still have the marks of that format.
     #[serde(skip)]
     pub(super) needs_migration: bool,
+}
+
+fn is_blank(stay: &Stay) -> bool {
+    *stay == Stay::default()
 }
 
 impl Inventory {

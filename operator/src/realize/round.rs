@@ -1,5 +1,9 @@
 //! The rounds of a host. A round realizes or removes one placement and reports it.
 
+mod evict;
+pub(super) mod limits;
+mod notice;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -18,6 +22,7 @@ use hanse_core::{
 use tokio::time::timeout;
 use tracing::{info, warn};
 
+use self::{evict::Scope, limits::Unadmitted};
 use super::{
     apply::Applied,
     build::{Built, build},
@@ -36,6 +41,9 @@ const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
 /// How long a round waits for the ledger's answer to a confirmation before another workload gets its turn.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(10);
+
+/// How soon a guest over a limit is checked again: another workload of its owner may have left.
+const COUNT_AGAIN: Duration = Duration::from_secs(5);
 
 impl Host {
     pub(super) async fn round(&self, key: WorkloadKey) -> Next {
@@ -88,18 +96,22 @@ impl Host {
         let Some(dereferenced) = self.dereference(slice, key, placement).await else {
             return Next::Retry;
         };
-        let verified = match verify(dereferenced) {
+        let mut verified = match verify(dereferenced) {
             Ok(verified) => verified,
             Err(refusal) => {
-                let mut report = self.assess(key, placement);
-                report.phase = PlacementPhase::Refused;
-                report.message = bounded(&refusal.to_string());
-                self.report(key, report);
+                self.report_refused(key, placement, &refusal.to_string());
                 return Next::Done;
             }
         };
         if verified.stops_with_lease() && !self.holds_lease() {
             return self.report_stopped(key, placement);
+        }
+        if let Err(refusal) = self.admit_guest(&mut verified) {
+            self.report_refused(key, placement, &refusal.to_string());
+            return match refusal {
+                Unadmitted::OverLimit(_) => Next::After(COUNT_AGAIN),
+                Unadmitted::Withdrawn | Unadmitted::NotListed(_) => Next::Done,
+            };
         }
         let tasks = tasks_here(&verified);
         self.learn_rules(&verified);
@@ -128,6 +140,26 @@ impl Host {
             Next::After(wait) if asks_again => Next::After(wait + self.crowding()),
             next => next,
         }
+    }
+
+    /// Reports a refusal, and the notice of a guest.
+    fn report_refused(&self, key: &WorkloadKey, placement: &AssignedPlacement, why: &str) {
+        let mut report = self.assess(key, placement);
+        report.phase = PlacementPhase::Refused;
+        if self
+            .inventories
+            .lock()
+            .get(key)
+            .is_some_and(|it| it.stay.ended)
+        {
+            // A placement without objects would count as ready.
+            report.ready = 0;
+        }
+        report.message = match self.notice_words(key) {
+            Some(notice) => bounded(&format!("{notice}; {why}")),
+            None => bounded(why),
+        };
+        self.report(key, report);
     }
 
     /// The warnings about claims that existed when the workload started here.
@@ -405,6 +437,16 @@ impl Host {
             heirs: self.heirs(key, &all),
             moves,
         };
+        if inventory.stay.notice.is_some() {
+            let scope = match keep {
+                Keep::Everything => Scope::Active,
+                Keep::Nothing | Keep::Volumes => Scope::Retained(terms.departure),
+            };
+            let pending = Box::pin(self.evict(key, &inventory, scope)).await;
+            if !pending.is_empty() {
+                return Ok(pending);
+            }
+        }
         let made = inventory.made_namespace.clone();
         if let Some(made) = made.filter(|_| keep == Keep::Everything) {
             // Before the first object loses its marks: afterwards nobody knows that it was to stay.

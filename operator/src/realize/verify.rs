@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hanse_core::{
     command::{Attributes, Command, VerifyError},
-    grant::{self, Consent, Grant, consent},
+    grant::{self, Consent, Grant, Stay, consent},
     id::{Epoch, FederationId, MemberName, OwnerName, PublicKey, WorkloadKey},
     jurisdiction::allows,
     slice::{AssignedPlacement, Slice},
@@ -110,6 +110,11 @@ impl<'a> Verified<'a> {
     /// Whether it must not run here while this member's lease is over.
     pub(super) fn stops_with_lease(&self) -> bool {
         self.written.stops_with_lease()
+    }
+
+    /// Sets the record of a guest that its inventory gets.
+    pub(super) fn set_stay(&mut self, stay: Stay) {
+        self.inventory.get_or_insert_default().stay = stay;
     }
 
     /// The inventory of what was applied here for it before, as this decision goes on with it.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hanse_core::id::WorkloadKey;
 use hanse_crds::{
     Condition, ConditionStatus, GrantStatus, HostingPolicyStatus,
-    condition::{PUBLISHED, set_condition},
+    condition::{LIMITED, PUBLISHED, set_condition},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -31,6 +31,8 @@ pub(super) enum Published {
 pub(super) struct Question<'a> {
     pub(super) generation: Option<i64>,
     pub(super) published: &'a Published,
+    /// The limits that its grants leave open.
+    pub(super) warnings: &'a [String],
     /// Each grant of the policy, by its name, and the workloads that run under it.
     pub(super) uses: &'a BTreeMap<String, BTreeSet<WorkloadKey>>,
 }
@@ -62,7 +64,20 @@ pub(super) fn status(
         &mut status.conditions,
         condition.observed_at(question.generation),
     );
+    set_condition(
+        &mut status.conditions,
+        limited(question.warnings, now).observed_at(question.generation),
+    );
     status
+}
+
+fn limited(warnings: &[String], now: &Time) -> Condition {
+    let (reason, message) = if warnings.is_empty() {
+        ("LimitsSet", "no grant leaves a limit open".to_owned())
+    } else {
+        ("LimitsOpen", warnings.join("; "))
+    };
+    Condition::new(LIMITED, warnings.is_empty(), reason, message, now.clone())
 }
 
 fn publication(published: &Published) -> (ConditionStatus, &'static str, String) {
@@ -105,6 +120,7 @@ mod tests {
         let question = Question {
             generation: Some(2),
             published,
+            warnings: &[],
             uses: &uses.collect(),
         };
         let now = Time(Timestamp::from_second(1).unwrap());

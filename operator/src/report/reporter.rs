@@ -25,7 +25,11 @@ use super::{
 };
 use crate::{
     cluster::{CallError, Cluster, Failures, Local, bounded, creating},
-    observe::{AllProblems, Terms, hosting_policy::named_grants, member::spec_of},
+    observe::{
+        AllProblems, Terms,
+        hosting_policy::{named_grants, warnings_of},
+        member::spec_of,
+    },
     settings::AskedTimings,
     uplink::Uplink,
 };
@@ -257,6 +261,7 @@ impl Reporter<'_> {
                 let question = policy::Question {
                     generation: policy.metadata.generation,
                     published: &published,
+                    warnings: &warnings_of(&policy),
                     uses: guests.under(&name).unwrap_or(&none),
                 };
                 policy::status(&before, &question, &self.cluster.clock.now())

@@ -29,12 +29,49 @@ fn objection(manifest: &Manifest) -> Option<(&'static str, &'static str)> {
         let why = "its nodes would send it what is meant for these addresses";
         return Some(("spec.externalIPs", why));
     }
-    let pods = kind.pod_pointer().unwrap_or("/spec/template/spec");
-    let class = of(&format!("{pods}/priorityClassName"))?.as_str()?;
+    let is_limit = matches!(
+        (kind.group.as_str(), kind.kind.as_str()),
+        ("", "ResourceQuota" | "LimitRange") | ("networking.k8s.io", "NetworkPolicy")
+    );
+    if is_limit && manifest.name == "hanse-guest" {
+        let why = "the host's limits have this name; choose another name";
+        return Some(("metadata.name: hanse-guest", why));
+    }
+    let pod = manifest.guest_pod()?;
+    if pod["nodeName"]
+        .as_str()
+        .is_some_and(|name| !name.is_empty())
+    {
+        let why = "it bypasses the scheduler and the taints of the node; use `nodeSelector`";
+        return Some(("nodeName", why));
+    }
+    if pod["tolerations"].parts().any(tolerates_control_plane) {
+        let why = "they admit its pods to control plane nodes; tolerate only other taints, each by its key";
+        return Some(("tolerations", why));
+    }
+    let class = pod["priorityClassName"].as_str()?;
     let why = "such pods push out those of the cluster itself";
     class
         .starts_with("system-")
         .then_some(("priorityClassName", why))
+}
+
+fn tolerates_control_plane(toleration: &Json) -> bool {
+    let text = |field: &str| toleration[field].as_str().unwrap_or_default();
+    match text("key").strip_prefix("node-role.kubernetes.io/") {
+        Some(role) => ["control-plane", "controlplane", "master", "etcd"].contains(&role),
+        // Without a key it matches every taint of its effect.
+        None => text("key").is_empty() && ["", "NoSchedule"].contains(&text("effect")),
+    }
+}
+
+impl Manifest {
+    /// The pod specification that a host checks. A custom kind is taken to have it where a Deployment does.
+    pub(crate) fn guest_pod(&self) -> Option<&Json> {
+        let pointer = self.group_kind().pod_pointer();
+        self.object()
+            .pointer(pointer.unwrap_or("/spec/template/spec"))
+    }
 }
 
 impl WorkloadSpec {
@@ -105,6 +142,32 @@ mod tests {
         let spec = WorkloadSpec::new(vec![manifest], rules, &"shop".parse().unwrap()).unwrap();
         let answer = spec.check_as_guest();
         answer.map_or_else(|error| error.to_string(), |()| "may run".to_owned())
+    }
+
+    #[test]
+    fn a_guest_stays_off_the_control_plane() {
+        let tolerating = |toleration| json!({"tolerations": [toleration]});
+        for (pod, words) in [
+            (json!({"nodeName": "a"}), "`nodeName`"),
+            (tolerating(json!({"operator": "Exists"})), "`tolerations`"),
+            (
+                tolerating(json!({"key": "node-role.kubernetes.io/control-plane"})),
+                "`tolerations`",
+            ),
+            (
+                tolerating(json!({"key": "gpu", "operator": "Exists"})),
+                "may run",
+            ),
+        ] {
+            let answer = answer("apps/v1", "Deployment", &json!({"template": {"spec": pod}}));
+            assert!(answer.contains(words), "{answer}");
+        }
+    }
+
+    #[test]
+    fn a_guest_does_not_replace_the_quota_of_its_host() {
+        let quota = json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "hanse-guest"}});
+        assert!(objection(&Manifest::try_from(quota).unwrap()).is_some());
     }
 
     #[test]

@@ -1,0 +1,58 @@
+//! The grants of a host together with the rules that only this host knows. The ledger never gets the rules.
+
+use std::collections::BTreeSet;
+
+use super::Grant;
+use crate::{id::WorkloadKey, workload::GroupKind};
+
+/// The notice period of a grant that names none.
+pub const DEFAULT_NOTICE_SECONDS: u32 = 60;
+
+/// The limits of a grant that the host checks before it applies a guest's objects. `None` is no limit.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HostRules {
+    /// The most namespaces of a guest owner with workloads in this host.
+    pub max_namespaces: Option<u32>,
+    /// The most Services of type `LoadBalancer` of a guest owner.
+    pub max_load_balancers: Option<u32>,
+    /// The most node ports of a guest owner.
+    pub max_node_ports: Option<u32>,
+    /// The priority classes that pods may name.
+    pub priority_classes: Option<BTreeSet<String>>,
+    /// The host names that objects may claim. A leading `*` matches any prefix.
+    pub hostnames: Option<BTreeSet<String>>,
+    /// The annotation keys of Services, Ingresses, routes and service accounts. A trailing `*` matches any suffix.
+    pub annotations: Option<BTreeSet<String>>,
+    /// The notice period; `None` is [`DEFAULT_NOTICE_SECONDS`].
+    pub notice_seconds: Option<u32>,
+}
+
+/// All `HostingPolicy` objects of a host.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Hosting {
+    /// The grants, in the order of their evaluation.
+    pub grants: Vec<(Grant, HostRules)>,
+    /// Whether a policy cannot be read, so that grants may be missing.
+    pub is_partial: bool,
+}
+
+impl Hosting {
+    /// The rules of the first grant that covers `workload` with objects of `kinds`.
+    #[must_use]
+    pub fn rules(&self, workload: &WorkloadKey, kinds: &BTreeSet<GroupKind>) -> Option<&HostRules> {
+        let mut grants = self.grants.iter();
+        let covering =
+            grants.find(|(grant, _)| grant.is_about(workload) && kinds.is_subset(&grant.kinds));
+        covering.map(|(_, rules)| rules)
+    }
+
+    /// Whether each kind has a grant. While an edit takes a workload to another grant, it has objects under both.
+    pub(super) fn grants_each(&self, workload: &WorkloadKey, kinds: &BTreeSet<GroupKind>) -> bool {
+        let grants = self.grants.iter().map(|(grant, _)| grant);
+        let about: Vec<_> = grants.filter(|grant| grant.is_about(workload)).collect();
+        !about.is_empty()
+            && kinds
+                .iter()
+                .all(|kind| about.iter().any(|grant| grant.kinds.contains(kind)))
+    }
+}

@@ -1,0 +1,73 @@
+//! Holds a verified guest workload to the limits of its grant.
+
+use std::collections::BTreeMap;
+
+use hanse_core::{
+    grant::{HostRules, Hosting, NotListed, OverLimit, Stay, Usage},
+    id::WorkloadKey,
+};
+
+use crate::realize::{host::Host, inventory::Inventory, verify::Verified};
+
+/// Why a guest workload is not admitted.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::realize) enum Unadmitted {
+    #[error("this host no longer grants the workload")]
+    Withdrawn,
+    #[error(transparent)]
+    NotListed(#[from] NotListed),
+    #[error(transparent)]
+    OverLimit(#[from] OverLimit),
+}
+
+impl Host {
+    /// Checks the limits and books the usage under a single lock, so that two rounds cannot both take the last namespace.
+    pub(super) fn admit_guest(&self, verified: &mut Verified<'_>) -> Result<(), Unadmitted> {
+        if !verified.is_guest() {
+            return Ok(());
+        }
+        let hosting = self.terms.hosting.borrow().clone().unwrap_or_default();
+        let is_revoked = self.uplink.standing().borrow().revoked;
+        let mut inventories = self.inventories.lock();
+        let before = inventories
+            .get(verified.key())
+            .map(|it| it.stay)
+            .filter(|stay| !stay.ended);
+        // The last slice of a revoked member still has its placements.
+        if is_revoked && before.is_none() {
+            return Err(Unadmitted::Withdrawn);
+        }
+        let rules = check(&hosting, verified, &inventories)?;
+        let mut stay = before.unwrap_or_else(|| Stay {
+            notice_seconds: rules.notice_seconds,
+            ..Stay::default()
+        });
+        stay.usage = Usage::of(verified.spec());
+        inventories.entry(verified.key().clone()).or_default().stay = stay;
+        drop(inventories);
+        verified.set_stay(stay);
+        if before != Some(stay) {
+            // A round without a record stores the inventory.
+            self.applied.lock().remove(verified.key());
+        }
+        Ok(())
+    }
+}
+
+/// The rules of the guest workload's grant, if the workload keeps them. Books nothing.
+pub(in crate::realize) fn check<'a>(
+    hosting: &'a Hosting,
+    verified: &Verified<'_>,
+    inventories: &BTreeMap<WorkloadKey, Inventory>,
+) -> Result<&'a HostRules, Unadmitted> {
+    let (key, spec) = (verified.key(), verified.spec());
+    let rules = hosting
+        .rules(key, &spec.kinds())
+        .ok_or(Unadmitted::Withdrawn)?;
+    spec.manifests
+        .iter()
+        .try_for_each(|manifest| rules.check_fields(manifest))?;
+    let admitted = inventories.iter().filter(|(_, it)| !it.stay.ended);
+    rules.check_counts(key, spec, admitted.map(|(key, it)| (key, it.stay.usage)))?;
+    Ok(rules)
+}
