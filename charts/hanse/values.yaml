@@ -132,9 +132,24 @@ rbac:
   # More kinds, without repeating the list above: [{apiGroups: [cert-manager.io], resources: [certificates]}]
   extraKinds: []
   # Let workloads contain the charts of operators: roles and bindings (with `escalate` and `bind`), CRDs, admission webhooks and
-  # policies, APIServices, and `list` on every kind. The price: anyone who may write a FederatedWorkload in any cluster of this owner
-  # can become cluster-admin here, and so can a guest whose grant has Role and RoleBinding.
+  # policies, APIServices, and `list` on every kind. The price: an author of workloads in a namespace that may have cluster-scoped
+  # objects, in any cluster of this owner, can become cluster-admin here.
   operators: false
+  # Namespaces whose workloads may contain cluster-scoped objects here, beside the namespaces labelled hanse.dev/cluster-scoped=allowed.
+  # ["*"] allows all. Never applies to guests.
+  clusterScopedFrom: []
+  # An existing ClusterRole for the account that applies manifests, instead of the role made from the kinds above. With create: false and
+  # no name here, the operator applies with its own rights.
+  workloadRole: ""
+
+guests:
+  # The CIDRs of this cluster's pods, Services and nodes, if they are not private. Guests with `egress: Public` cannot reach them.
+  # Without an IPv6 range here, they reach no public IPv6 address.
+  clusterNetworks: []
+
+placement:
+  # The other owners that may host a workload without `placement.owners`. null: any owner that grants it. []: own clusters only.
+  defaultOwners: null
 
 flowSchema:
   # Queue the operator's requests apart from those of other ServiceAccounts, so that a busy API server does not delay a failover.

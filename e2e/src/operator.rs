@@ -258,6 +258,8 @@ impl Operator {
             ("HANSE_FENCE_IMAGE", "hanse-operator:test"),
             ("HANSE_FENCE_ASK", "hanse-fence:7444"),
         ]);
+        // A variable, because a released operator would refuse the flag.
+        command.env("HANSE_WORKLOAD_ROLE", "hanse-system:hanse:workloads");
         let name = format!("the operator of {}", self.flags.name);
         self.process = Some(Process::spawn(
             &name,

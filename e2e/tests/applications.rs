@@ -8,6 +8,8 @@ mod charts;
 mod data;
 #[path = "applications/edits.rs"]
 mod edits;
+#[path = "applications/isolation.rs"]
+mod isolation;
 #[path = "applications/neighbours.rs"]
 mod neighbours;
 
@@ -39,6 +41,7 @@ async fn public_applications_run_unchanged_and_keep_their_data() -> Result<()> {
         edits::old_settings_stay_until_the_rollout_is_over(&fleet).boxed_local(),
         edits::a_refused_object_blocks_no_image_and_is_recreated_on_request(&fleet).boxed_local(),
         edits::a_file_has_the_same_effect_in_a_second_cluster(&fleet).boxed_local(),
+        isolation::a_guest_gets_no_rights_of_its_host(&fleet).boxed_local(),
         neighbours::injected_values_stay(&fleet).boxed_local(),
         neighbours::keda_is_divided_and_paused(&fleet).boxed_local(),
         neighbours::a_deleted_autoscaler_decides_nothing(&fleet).boxed_local(),

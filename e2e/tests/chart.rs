@@ -32,7 +32,7 @@ const WITHOUT_MONITORING: [&str; 2] = [
 const KINDS_OF_A_RELEASE: &str = "statefulset,deployment,poddisruptionbudget,service,serviceaccount,role,rolebinding,\
                                   networkpolicy,secret,clusterrole,clusterrolebinding,flowschema";
 
-const OBJECTS_OF_A_FOUNDER: [&str; 15] = [
+const OBJECTS_OF_A_FOUNDER: [&str; 16] = [
     "statefulset.apps/hanse",
     "deployment.apps/hanse-standby",
     "poddisruptionbudget.policy/hanse",
@@ -45,13 +45,14 @@ const OBJECTS_OF_A_FOUNDER: [&str; 15] = [
     "rolebinding.rbac.authorization.k8s.io/hanse",
     "networkpolicy.networking.k8s.io/hanse",
     "clusterrole.rbac.authorization.k8s.io/hanse-system:hanse",
+    "clusterrole.rbac.authorization.k8s.io/hanse-system:hanse:workloads",
     "clusterrolebinding.rbac.authorization.k8s.io/hanse-system:hanse",
     "flowschema.flowcontrol.apiserver.k8s.io/hanse-system.hanse",
     "flowschema.flowcontrol.apiserver.k8s.io/hanse-system.hanse-lease",
 ];
 
 /// The environment of a founder's container with `ci/found-values.yaml`, without variables that have `valueFrom`.
-const SETTINGS_OF_A_FOUNDER: [(&str, &str); 20] = [
+const SETTINGS_OF_A_FOUNDER: [(&str, &str); 21] = [
     ("HANSE_ADMIN_LISTEN", "0.0.0.0:7444"),
     ("HANSE_CAPACITY", "Measured"),
     ("HANSE_DATA_DIR", "/var/lib/hanse"),
@@ -77,6 +78,7 @@ const SETTINGS_OF_A_FOUNDER: [(&str, &str); 20] = [
     ("HANSE_PROVIDER", "hetzner"),
     ("HANSE_REGION", "fsn1"),
     ("HANSE_SHARED_NAME", "hanse-member"),
+    ("HANSE_WORKLOAD_ROLE", "hanse-system:hanse:workloads"),
     ("RUST_LOG", "info,openraft=warn"),
 ];
 

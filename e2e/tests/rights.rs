@@ -1,5 +1,8 @@
 //! The chart's default rights: the applications that they run, the report of a missing right, and the objects that they do not expose.
 
+#[path = "rights/isolation.rs"]
+mod isolation;
+
 use anyhow::{Result, ensure};
 use hanse_e2e::{
     Fleet, MemberPlan, workspace,
@@ -19,7 +22,10 @@ async fn the_default_rights_run_usual_applications_and_name_the_value_for_others
     a_foreign_secret_is_neither_shown_nor_adopted_without_consent(&fleet).await?;
     a_secret_that_replaces_an_adopted_one_needs_its_own_consent(&mut fleet).await?;
     no_token_is_issued_for_a_foreign_account(&fleet).await?;
+    isolation::the_applier_sends_manifests_and_is_bound_again(&fleet).await?;
+    isolation::pod_security_is_lowered_only_from_an_allowed_namespace(&fleet).await?;
     missing_rights_are_named_and_heal_when_they_are_granted(&fleet).await?;
+    isolation::a_role_escalates_only_in_an_allowed_namespace(&fleet).await?;
     fleet.end().await
 }
 
@@ -156,6 +162,7 @@ async fn missing_rights_are_named_and_heal_when_they_are_granted(fleet: &Fleet) 
         .await?;
     fleet.await_ready(HOME, "web", "edited").await?;
     for namespace in ["new", "edited"] {
+        isolation::allow(fleet, namespace).await?;
         fleet
             .apply_yaml(HOME, &workload("web", namespace, "{}", &[ROLE, &web, POD]))
             .await?;

@@ -98,7 +98,7 @@ async fn usual_charts_live_and_move_as_in_one_cluster() -> Result<()> {
         MemberPlan::new(name)
             .owner("amber")
             .hosts_operators()
-            .extra_kinds(&["caches.data.example"])
+            .extra_kinds(&["caches.data.example", "limitranges", "resourcequotas"])
     });
     let mut fleet = Fleet::federated("shapes", plans).await?;
     for member in MEMBERS {

@@ -49,6 +49,7 @@ mod editable;
 mod expressions;
 #[cfg(test)]
 pub(crate) mod fixture;
+mod guest_namespaces;
 pub(crate) mod hosting_policy;
 mod invitations;
 mod kinds;

@@ -19,6 +19,7 @@
 //! - [`count`], [`autoscalers`]: replica counts. [`injected`]: fields that other controllers fill in. [`immutable`]: recreating objects.
 //! - [`prune`]: objects that left the list. [`claims`], [`old_claims`]: volumes that outlive their pods. [`bundle`]: the workloads of one chart.
 //! - [`protected`]: the objects of others that a workload gets only with their consent.
+//! - [`confine`]: keeps a workload inside its namespace. [`send`], [`applier`]: make the API server enforce that too.
 //! - [`marked`]: what is here although no inventory names it.
 //! - [`stop`]: stops `Single` workloads while this member's lease is over, beside the rounds and before the first slice.
 //! - [`fences`]: keeps the fences of running pods when the operator is upgraded.
@@ -35,11 +36,13 @@
 //! the slice stays. A `Single` workload is stopped when this member's lease ends, by a timer that needs no other member.
 
 mod admit;
+mod applier;
 mod apply;
 mod autoscalers;
 mod build;
 mod bundle;
 mod claims;
+mod confine;
 mod contest;
 mod count;
 mod fences;
@@ -68,6 +71,7 @@ mod prune;
 mod record;
 mod remove;
 mod round;
+mod send;
 mod stop;
 mod strays;
 mod trial;

@@ -17,6 +17,7 @@ use clap::{Args, Parser, Subcommand};
 use hanse_core::{
     command::Attributes,
     id::{MemberName, OwnerName},
+    isolation::{Isolation, Network},
     jurisdiction::Groups,
     workload::FenceImage,
 };
@@ -156,6 +157,19 @@ pub struct RunArguments {
     /// Where pods of this cluster reach its operators' --admin-listen: HOST:PORT, several with commas
     #[arg(long, env = "HANSE_FENCE_ASK", requires = "fence_image")]
     pub fence_ask: Option<String>,
+    /// Apply namespaced objects by impersonating a service account that is bound to this cluster role in the workload's namespace
+    /// only. Without it the operator applies them with its own rights
+    #[arg(long, env = "HANSE_WORKLOAD_ROLE")]
+    pub workload_role: Option<String>,
+    /// Namespaces whose workloads may contain cluster-scoped objects without the label hanse.dev/cluster-scoped=allowed; * for all
+    #[arg(long, env = "HANSE_CLUSTER_SCOPED_FROM", value_delimiter = ',')]
+    pub cluster_scoped_from: Vec<String>,
+    /// The CIDRs of this cluster's pods, services and nodes, closed to guests. Without an IPv6 range all of IPv6 is closed
+    #[arg(long, env = "HANSE_CLUSTER_NETWORKS", value_delimiter = ',')]
+    pub cluster_networks: Vec<Network>,
+    /// The other owners that may host a workload without `placement.owners`, with commas; * for any, empty for own clusters only
+    #[arg(long, env = "HANSE_DEFAULT_OWNERS", default_value = "*")]
+    pub default_owners: String,
     /// Receives a JSON event for each failover that touches this owner's workloads
     #[arg(long, env = "HANSE_NOTIFY_URL", hide_env_values = true)]
     pub notify_url: Option<String>,
@@ -235,6 +249,9 @@ pub struct Settings {
     pub memory: u64,
     /// What pods get a fence of; `None` if this host makes none.
     pub fence: Option<FenceImage>,
+    pub isolation: Isolation,
+    /// The other owners that may host a workload without `placement.owners`; `None` for any.
+    pub default_owners: Option<BTreeSet<OwnerName>>,
 }
 
 impl RunArguments {
@@ -264,6 +281,12 @@ impl RunArguments {
             notify_url: self.notify_url.clone(),
             memory: self.memory_limit.unwrap_or(0),
             fence: self.fence(),
+            isolation: Isolation {
+                workload_role: self.workload_role.clone(),
+                cluster_scoped_from: self.cluster_scoped_from.iter().cloned().collect(),
+                cluster_networks: self.cluster_networks.clone(),
+            },
+            default_owners: self.default_owners()?,
         })
     }
 
@@ -285,6 +308,20 @@ impl RunArguments {
             groups.entry(group.clone()).or_default().extend(places);
         }
         Groups::new(groups).context("--jurisdictions names a group that cannot be used")
+    }
+
+    fn default_owners(&self) -> anyhow::Result<Option<BTreeSet<OwnerName>>> {
+        if self.default_owners.trim() == "*" {
+            return Ok(None);
+        }
+        let names = self.default_owners.split(',').map(str::trim);
+        let owners: Result<_, _> = names
+            .filter(|name| !name.is_empty())
+            .map(str::parse::<OwnerName>)
+            .collect();
+        owners
+            .map(Some)
+            .context("--default-owners must be * alone, or names of owners")
     }
 
     fn fence(&self) -> Option<FenceImage> {
@@ -426,6 +463,16 @@ mod tests {
             refused.contains("because two letters are a country"),
             "{refused}"
         );
+    }
+
+    #[test]
+    fn default_owners_are_any_none_or_named() {
+        let owners = |text| parse(&["--default-owners", text]).map(|it| it.default_owners);
+        assert_eq!(parse(&[]).unwrap().default_owners, None);
+        assert_eq!(owners("").unwrap(), Some(BTreeSet::new()));
+        let named = ["beta", "gamma"].map(|name| name.parse().unwrap());
+        assert_eq!(owners("beta,gamma").unwrap(), Some(named.into()));
+        assert!(owners("beta,*").is_err());
     }
 
     #[test]

@@ -390,6 +390,8 @@ fn template(name: &str, owner: &str, directory: &TempDir) -> Settings {
         notify_url: None,
         memory: 0,
         fence: None,
+        isolation: hanse_core::isolation::Isolation::default(),
+        default_owners: None,
     }
 }
 

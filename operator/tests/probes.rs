@@ -61,6 +61,8 @@ fn newcomer(data_dir: &std::path::Path) -> Settings {
         notify_url: None,
         memory: 0,
         fence: None,
+        isolation: hanse_core::isolation::Isolation::default(),
+        default_owners: None,
     }
 }
 

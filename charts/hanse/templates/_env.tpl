@@ -90,6 +90,23 @@
   {{- $addresses = append $addresses (printf "%s-%s.%s.svc:7444" (include "hanse.fullname" $) . $.Release.Namespace) }}
   {{- end }}
   value: {{ join "," $addresses | quote }}
+{{- with include "hanse.workloadRole" . }}
+- name: HANSE_WORKLOAD_ROLE
+  value: {{ . | quote }}
+{{- end }}
+{{- with .Values.rbac.clusterScopedFrom }}
+- name: HANSE_CLUSTER_SCOPED_FROM
+  value: {{ join "," . | quote }}
+{{- end }}
+{{- with (.Values.guests).clusterNetworks }}
+- name: HANSE_CLUSTER_NETWORKS
+  value: {{ join "," . | quote }}
+{{- end }}
+{{- /* An empty list sets an empty variable: own clusters only. */}}
+{{- if kindIs "slice" (.Values.placement).defaultOwners }}
+- name: HANSE_DEFAULT_OWNERS
+  value: {{ join "," .Values.placement.defaultOwners | quote }}
+{{- end }}
 - name: HANSE_LOG_FORMAT
   value: {{ .Values.log.format | quote }}
 - name: RUST_LOG

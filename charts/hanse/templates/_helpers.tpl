@@ -19,6 +19,15 @@
 {{- printf "%s:%s" .Release.Namespace (include "hanse.fullname" .) }}
 {{- end }}
 
+{{/* The ClusterRole of the account that applies manifests. Empty if neither the chart nor its user provides it. */}}
+{{- define "hanse.workloadRole" -}}
+{{- if .Values.rbac.workloadRole }}
+{{- .Values.rbac.workloadRole }}
+{{- else if .Values.rbac.create }}
+{{- include "hanse.clusterName" . }}:workloads
+{{- end }}
+{{- end }}
+
 {{- define "hanse.selectorLabels" -}}
 app.kubernetes.io/name: {{ include "hanse.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}

@@ -31,14 +31,16 @@ metadata:
 spec:
   priorityLevelConfiguration: {name: workload-high}
   matchingPrecedence: 1000
-  # One flow for all namespaces: a failover of many workloads leaves the other queues to the controllers of Kubernetes.
-  distinguisherMethod: {type: ByUser}
+  # No distinguisher, so one flow for all namespaces: a failover of many workloads leaves the other queues to the controllers of Kubernetes.
   rules:
     - subjects:
         - kind: ServiceAccount
           serviceAccount:
             name: {{ include "hanse.serviceAccountName" . }}
             namespace: {{ .Release.Namespace }}
+        # The API server queues an impersonated request by the impersonated user.
+        - kind: Group
+          group: {name: "hanse.dev:appliers"}
       resourceRules:
         - {apiGroups: ["*"], resources: ["*"], verbs: ["*"], namespaces: ["*"], clusterScope: true}
       nonResourceRules:

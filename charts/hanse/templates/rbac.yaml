@@ -45,6 +45,23 @@ rules:
       - validatingadmissionpolicybindings
       - validatingwebhookconfigurations
     verbs: [get, list, watch]
+  # The operator applies manifests as an account that has rights in the workload's namespace only. The FlowSchema matches the group.
+  - apiGroups: [""]
+    resources: [serviceaccounts]
+    resourceNames: [hanse-applier]
+    verbs: [impersonate]
+  - apiGroups: [""]
+    resources: [groups]
+    resourceNames: ["hanse.dev:appliers"]
+    verbs: [impersonate]
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [rolebindings]
+    resourceNames: [hanse-applier]
+    verbs: [create, patch, delete]
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [clusterroles]
+    resourceNames: [{{ include "hanse.workloadRole" . | quote }}]
+    verbs: [bind]
   # To see whether the applied workloads run.
   - apiGroups: [""]
     resources: [pods]
@@ -87,6 +104,35 @@ rules:
       {{- toYaml .resources | nindent 6 }}
     verbs: [get, list, watch, create, update, patch, delete]
   {{- end }}
+{{- if not .Values.rbac.workloadRole }}
+---
+# The operator binds this role to `hanse-applier` in each namespace of a workload. A guest's Role can grant no more.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "hanse.workloadRole" . }}
+  labels:
+    {{- include "hanse.labels" . | nindent 4 }}
+rules:
+  {{- if .Values.rbac.operators }}
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [rolebindings, roles]
+    verbs: [get, list, watch, create, update, patch, delete]
+  {{- end }}
+  {{- range concat (.Values.rbac.kinds | default list) (.Values.rbac.extraKinds | default list) }}
+  {{- $groups := without .apiGroups "hanse.dev" }}
+  {{- $resources := .resources }}
+  {{- /* A RoleBinding with a right on namespaces allows relabelling its own Namespace. */}}
+  {{- if or (has "" $groups) (has "*" $groups) }}
+  {{- $resources = without $resources "namespaces" }}
+  {{- end }}
+  {{- if and $groups $resources }}
+  - apiGroups: {{ toJson $groups }}
+    resources: {{ toJson $resources }}
+    verbs: [get, list, watch, create, update, patch, delete]
+  {{- end }}
+  {{- end }}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

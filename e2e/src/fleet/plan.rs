@@ -91,10 +91,12 @@ impl MemberPlan {
         self
     }
 
-    /// With the chart value `rbac.operators`.
+    /// With the chart value `rbac.operators`, and with cluster-scoped objects from every namespace.
     #[must_use]
     pub fn hosts_operators(mut self) -> Self {
         self.chart_values.push("rbac.operators=true".to_owned());
+        self.operator_flags
+            .push("--cluster-scoped-from=*".to_owned());
         self
     }
 

@@ -151,14 +151,15 @@ pub(super) async fn the_longest_name_works(fleet: &Fleet) -> Result<()> {
 pub(super) async fn a_guest_finds_itself(fleet: &Fleet) -> Result<()> {
     let app = App::new(fleet, "visit").await?;
     let grants = "spec: {grants: [{owner: amber, namespaces: [visit], podSecurity: Baseline, quota: {limits.cpu: '4', limits.memory: 4Gi}, \
-                  kinds: [{group: apps, kind: Deployment}, {group: rbac.authorization.k8s.io, kind: RoleBinding}]}]}";
+                  kinds: [{group: apps, kind: Deployment}, {group: rbac.authorization.k8s.io, kind: Role}, \
+                  {group: rbac.authorization.k8s.io, kind: RoleBinding}]}]}";
     fleet
         .apply_yaml(
             HOST,
             &object("hanse.dev/v1alpha1/HostingPolicy", "guests", grants),
         )
         .await?;
-    let binding = "roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: view}, \
+    let binding = "roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: reader}, \
                    subjects: [{kind: ServiceAccount, name: default, namespace: visit}]";
     let web = deployment("web", 1).replace(
         "image:",
@@ -168,6 +169,11 @@ pub(super) async fn a_guest_finds_itself(fleet: &Fleet) -> Result<()> {
         &only(HOST),
         &[
             &object("rbac.authorization.k8s.io/v1/RoleBinding", "web", binding),
+            &object(
+                "rbac.authorization.k8s.io/v1/Role",
+                "reader",
+                "rules: [{apiGroups: [''], resources: [configmaps], verbs: [get]}]",
+            ),
             &web,
         ],
     )

@@ -171,6 +171,8 @@ fn settings(name: &str, entry: Entry, votes: Votes, directory: &Path) -> Result<
         notify_url: None,
         memory: 0,
         fence: None,
+        isolation: hanse_core::isolation::Isolation::default(),
+        default_owners: None,
     })
 }
 

@@ -12,6 +12,7 @@
 //! - [`price`]: what that costs.
 //! - [`workload`], [`grant`]: what owners ask for, and what hosts permit.
 //! - [`rights`]: the RBAC rights that a host needs for the kinds of a workload.
+//! - [`isolation`]: the rules that keep a workload inside its namespace in a host.
 //! - [`command`]: what can be asked of the ledger, signed.
 //! - [`chain`], [`state`]: the ledger: what was asked, and what holds since.
 //! - [`fingerprint`]: one number for all of that, by which replicas are compared.
@@ -53,6 +54,7 @@ pub mod health;
 pub mod id;
 pub mod inquiry;
 pub mod invariants;
+pub mod isolation;
 pub mod json;
 pub mod jurisdiction;
 pub mod lease;

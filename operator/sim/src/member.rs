@@ -320,6 +320,8 @@ impl SimulatedMember {
             notify_url: None,
             memory: 0,
             fence: None,
+            isolation: hanse_core::isolation::Isolation::default(),
+            default_owners: None,
         }
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 
 use hanse_core::{
     id::{MemberName, OwnerName},
+    isolation::Isolation,
     workload::FenceImage,
 };
 use hanse_crds::names;
@@ -28,6 +29,8 @@ pub struct Cluster {
     pub owner: OwnerName,
     /// What the pods of `Single` workloads get a fence of; `None` if this operator was not told.
     pub fence: Option<FenceImage>,
+    /// How workloads are kept inside their namespaces.
+    pub isolation: Isolation,
     /// The wall clock: for times shown to people and for expiry dates, never for leases.
     pub clock: Clock,
     /// The source of secret bytes.

@@ -24,6 +24,7 @@ use super::{
     AllProblems,
     definitions::Definitions,
     edit::{Decision, Eviction, Memory, View, Written, decide, newest},
+    guest_namespaces::GuestNamespaces,
     memory::Memories,
     problems::{Accepted, Problem, Problems},
     round::{Round, RoundError, Step},
@@ -70,9 +71,23 @@ pub(super) async fn run(
         memories: Memories::default(),
         authors: Authors::new(membership.clone(), uplink.clone()),
         doubted: Mutex::default(),
+        guests: GuestNamespaces::default(),
+    };
+    let working = async {
+        if stop
+            .run_until_cancelled(observer.guests.completed())
+            .await
+            .is_some()
+        {
+            agenda
+                .work(ROUNDS_AT_ONCE, stop, |key| observer.round(key))
+                .await;
+        }
     };
     tokio::join!(
-        agenda.work(ROUNDS_AT_ONCE, stop, |key| observer.round(key)),
+        observer.guests.keep(&cluster.client, stop),
+        stop.run_until_cancelled(observer.guests.mark_released(objects, &agenda)),
+        working,
         observer.mark_changes(&agenda, stop),
         stop.run_until_cancelled(observer.mark_definitions(&agenda)),
     );
@@ -117,6 +132,7 @@ struct Observer<'a> {
     accepted: &'a Accepted<WorkloadKey>,
     memories: Memories,
     authors: Authors,
+    guests: GuestNamespaces,
     /// The leaders that have told of workloads which nobody had signed.
     doubted: Mutex<BTreeSet<MemberName>>,
 }
@@ -262,6 +278,7 @@ impl Observer<'_> {
             written.evicted = eviction(self.cluster, key, is_home).await?;
         }
         let decision = decide(written.as_ref(), &memory, View::of(&slice, key));
+        let decision = self.guests.screen(key.namespace.as_str(), decision);
         tracing::trace!(workload = %key, ?decision, "decided");
         let taken_over = owned.filter(|_| decision.takes_over());
         if let Some(owned) = taken_over

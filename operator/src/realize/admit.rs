@@ -2,6 +2,7 @@
 //! made.
 
 use hanse_core::{
+    command::Command,
     id::WorkloadKey,
     workload::{Adopt, SERVER_SET, ScalePath},
 };
@@ -18,7 +19,7 @@ use super::{
     inventory::{self, Entry},
     marks::{ANNOTATIONS, LABELS, workload_of},
     object_id::ObjectId,
-    objects::{HANDED_OVER, Kind},
+    objects::{HANDED_OVER, Write},
     used::is_standard,
 };
 use crate::cluster::{CallError, applying};
@@ -32,8 +33,9 @@ impl Round<'_> {
         let before = self.inventory.clone();
         for built in objects.iter_mut() {
             // A kind that is not served yet may be by the time of its wave.
-            if let Ok(kind) = self.kind_of(built).await {
-                self.admit_one(built, &kind).await;
+            // A refusal is reported then too.
+            if self.screen(built).await.is_ok() {
+                self.admit_one(built).await;
             }
         }
         self.note_old_claims(objects, &before).await;
@@ -46,25 +48,29 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// The kind of an object, if this host serves it and the workload may bring it.
-    pub(super) async fn kind_of(&self, built: &BuiltObject) -> Result<Kind, CallError> {
+    /// Checks that this host serves the object's kind and that the workload may bring it. Takes the namespace off a cluster-scoped object.
+    pub(super) async fn screen(&self, built: &mut BuiltObject) -> Result<(), CallError> {
         let objects = &self.host.objects;
         let kind = objects.kind(&built.id.group_kind(), &built.version).await?;
         if !kind.namespaced && self.verified.is_guest() {
             let message = "a guest must not place a cluster-scoped object".to_owned();
             return Err(CallError::Refused { code: 403, message });
         }
-        Ok(kind)
-    }
-
-    /// Enters an object into the inventory, unless somebody else made it.
-    pub(super) async fn admit_one(&mut self, built: &mut BuiltObject, kind: &Kind) {
         if !kind.namespaced {
             built.id.namespace.clear();
             if let Some(metadata) = built.object["metadata"].as_object_mut() {
                 metadata.remove("namespace");
             }
         }
+        // An applied object is checked before its next write, so that an idle round makes no call.
+        if self.record.objects.contains_key(&built.id) {
+            return Ok(());
+        }
+        self.confine(built).await
+    }
+
+    /// Enters an object into the inventory, unless somebody else made it.
+    pub(super) async fn admit_one(&mut self, built: &mut BuiltObject) {
         let entry = |made| Entry {
             version: built.version.clone(),
             wave: built.stage.wave,
@@ -146,7 +152,7 @@ impl Round<'_> {
                     dry_run: true,
                     ..applying()
                 };
-                let applied = self.host.objects.apply(id, version, object, &careful).await;
+                let applied = self.send(id, version, object, Write::Apply(&careful)).await;
                 let found = serde_json::to_value(found).unwrap_or_default();
                 applied.is_ok_and(|applied| content(applied) == content(found))
             }
@@ -175,16 +181,35 @@ impl Round<'_> {
         let client = &self.host.cluster.client;
         let consent = self.verified.consent();
         let subject = || format!("Namespace '{}'", consent.namespace);
-        let ours = namespaces.is_ours(client, &consent.namespace).await;
+        let ours = namespaces.check(client, consent).await;
         let ours = ours.map_err(|error| (subject(), error))?;
         if ours && consent.pod_security.is_some() && self.inventory.made_namespace.is_none() {
             self.inventory.made_namespace = Some(consent.namespace.clone());
         }
         self.write_inventory().await?;
         namespaces
-            .make(&self.host.cluster, &self.key().owner, self.verified, ours)
+            .make(
+                &self.host.cluster,
+                self.verified,
+                ours,
+                self.guest_has_fences(),
+            )
             .await
             .map_err(|error| (subject(), error))
+    }
+
+    /// Whether any workload in this guest's namespace has fence sidecars.
+    fn guest_has_fences(&self) -> bool {
+        if !self.verified.is_guest() {
+            return false;
+        }
+        let (key, slice) = (self.key(), self.host.slice());
+        let mut placements = slice.iter().flat_map(|slice| &slice.placements);
+        self.verified.fence().is_some() || placements.any(|(other, placement)| {
+// Searching the text is far cheaper than parsing it.
+other.owner == key.owner && other.namespace == key.namespace && placement.proof.body.contains("Sidecar")
+&& matches!(placement.proof.read(), Ok(Command::PutWorkload { spec, .. }) if spec.has_fences())
+})
     }
 
     /// Writes the inventory. This process knows it before the API server does, so that it can stop what it is about to apply.
@@ -200,8 +225,8 @@ impl Round<'_> {
 
     /// Admits an object whose kind was not served when the round began, or says why it cannot be.
     pub(super) async fn admit_late(&mut self, built: &mut BuiltObject) -> Result<(), CallError> {
-        let kind = self.kind_of(built).await?;
-        self.admit_one(built, &kind).await;
+        self.screen(built).await?;
+        self.admit_one(built).await;
         if built.shared {
             return Ok(());
         }

@@ -15,13 +15,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use hanse_core::{
     health::{self, End, Health},
     id::{Digest, WorkloadKey},
+    isolation::CLUSTER_SCOPED_LABEL,
     json::Json,
     state::Keep,
     workload::{Conflicts, Departure, LAST_PASSIVE_WAVE, ManifestId, Stage, references},
 };
 use hanse_crds::names;
+use k8s_openapi::api::core::v1::Namespace;
 use kube::api::PatchParams;
 use serde_json::Value;
+use tokio::sync::OnceCell;
 
 use super::{
     build::{Built, BuiltObject},
@@ -31,10 +34,12 @@ use super::{
     injected,
     inventory::Inventory,
     object_id::ObjectId,
+    objects::Write,
     owned::{fingerprint, is_drift, light},
     record::Record,
     remove::Terms,
     verify::Verified,
+    waits,
 };
 use crate::cluster::{CallError, applying};
 
@@ -55,6 +60,8 @@ pub(super) struct Round<'a> {
     pub(super) inventory: Inventory,
     pub(super) findings: Findings,
     pub(super) busy: bool,
+    /// The workload's Namespace, once a check has read it.
+    pub(super) namespace: OnceCell<Box<Namespace>>,
     /// The objects that could not be applied in this round.
     failed: BTreeSet<ManifestId>,
 }
@@ -102,6 +109,7 @@ impl<'a> Round<'a> {
             inventory,
             findings: Findings::default(),
             busy: false,
+            namespace: OnceCell::new(),
             failed: BTreeSet::new(),
         }
     }
@@ -124,6 +132,7 @@ impl Round<'_> {
             return;
         }
         if let Err((subject, error)) = self.admit(&mut objects).await {
+            self.await_label(&error);
             return self.findings.refuse(subject, &error);
         }
         let mut kept: BTreeSet<ObjectId> = objects.iter().map(|built| built.id.clone()).collect();
@@ -188,7 +197,7 @@ impl Round<'_> {
             ..
         } in later
         {
-            let tried = self.host.objects.apply(id, version, object, &dry_run).await;
+            let tried = self.send(id, version, object, Write::Apply(&dry_run)).await;
             if tried.is_err_and(|error| error.lacks_rights()) {
                 self.findings.forbidden.insert(id.group_kind());
             }
@@ -239,8 +248,17 @@ impl Round<'_> {
                 let namespace = &self.verified.consent().namespace;
                 self.host.namespaces.forget(namespace);
             }
+            self.await_label(&error);
             self.findings
                 .refuse_object(&built.id, &built.version, &error);
+        }
+    }
+
+    /// Watches namespaces if the remedy for a refusal is a label on the workload's Namespace.
+    fn await_label(&mut self, error: &CallError) {
+        let message = error.to_string();
+        if message.contains(CLUSTER_SCOPED_LABEL) || message.contains(names::GUEST_LABEL) {
+            self.findings.waits_for.insert(waits::namespaces());
         }
     }
 
@@ -286,6 +304,7 @@ impl Round<'_> {
         {
             return Ok(());
         }
+        self.confine(&mut built).await?;
         if let Some(live) = &self.host.live.get(&built.id) {
             self.leave_count(&mut built, live);
         }
@@ -357,7 +376,6 @@ impl Round<'_> {
             object,
             ..
         } = built;
-        let objects = &self.host.objects;
         let (careful, forced) = (
             PatchParams {
                 force: self.verified.spec().conflicts == Conflicts::Force,
@@ -368,11 +386,11 @@ impl Round<'_> {
                 ..how.clone()
             },
         );
-        let answer = match objects.apply(id, version, object, &careful).await {
+        let answer = match self.send(id, version, object, Write::Apply(&careful)).await {
             Err(CallError::Owned { managers, message })
                 if managers.iter().all(|it| is_drift(it)) || injected::is_merged(id, &message) =>
             {
-                objects.apply(id, version, object, &forced).await
+                self.send(id, version, object, Write::Apply(&forced)).await
             }
             Err(CallError::Owned { message, managers }) => Err(CallError::Owned {
                 message: format!("{message}; set `spec.conflicts: Force` to take it over"),

@@ -26,7 +26,7 @@ use super::{
 /// A verified placement and its objects.
 pub(super) struct Built<'a> {
     pub(super) verified: Verified<'a>,
-    /// In the order in which they are applied: by wave, and within a wave as the user wrote them.
+    /// In the order in which they are applied: by wave, and within a wave Roles first, then as the user wrote them.
     pub(super) objects: Vec<BuiltObject>,
     /// The objects that must not exist while nothing of the workload may run here.
     pub(super) absent: Vec<ObjectId>,
@@ -109,7 +109,13 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
         }
         objects.push(built);
     }
-    objects.sort_by_key(|built| built.stage);
+    // The applier can bind only a Role that exists.
+    objects.sort_by_key(|built| {
+        (
+            built.stage,
+            !built.id.is("rbac.authorization.k8s.io", "Role"),
+        )
+    });
     Built {
         verified,
         objects,

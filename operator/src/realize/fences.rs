@@ -3,7 +3,7 @@
 use hanse_core::workload::{has_same_pods, with_running_fences};
 use hanse_crds::names;
 
-use super::{apply::Round, build::BuiltObject};
+use super::{apply::Round, build::BuiltObject, objects::Write};
 use crate::cluster::{CallError, applying};
 
 impl Round<'_> {
@@ -23,8 +23,13 @@ impl Round<'_> {
             return Ok(());
         };
         // Only the API server knows the template with its defaults and mutations.
-        match objects
-            .apply(&built.id, &built.version, &kept, &applying().dry_run())
+        match self
+            .send(
+                &built.id,
+                &built.version,
+                &kept,
+                Write::Apply(&applying().dry_run()),
+            )
             .await
         {
             Ok(tried) if has_same_pods(&tried, &live) => built.object = kept,

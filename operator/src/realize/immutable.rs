@@ -3,7 +3,7 @@
 
 use hanse_core::workload::{Departure, Manifest, OnImmutable};
 
-use super::{apply::Round, build::BuiltObject, claims, object_id::ObjectId};
+use super::{apply::Round, build::BuiltObject, claims, object_id::ObjectId, objects::Write};
 use crate::cluster::CallError;
 
 impl Round<'_> {
@@ -16,12 +16,10 @@ impl Round<'_> {
             return error;
         }
         let is_immutable = match self
-            .host
-            .objects
-            .try_create(&built.id, &built.version, &built.object)
+            .send(&built.id, &built.version, &built.object, Write::TryCreate)
             .await
         {
-            Ok(()) | Err(CallError::Conflict) => true,
+            Ok(_) | Err(CallError::Conflict) => true,
             // The existing object has the node port or the quota.
             Err(other)
                 if ["already allocated", "exceeded quota"]

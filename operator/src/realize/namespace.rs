@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use hanse_core::id::OwnerName;
+use hanse_core::grant::Consent;
 use hanse_crds::names;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim};
 use kube::{
@@ -63,8 +63,25 @@ impl Namespaces {
         self.fresh.lock().remove(name);
     }
 
+    /// Whether the namespace of a consent is Hanse's. Refuses a guest's namespace that is not: the limits of the grant would not hold there.
+    pub(super) async fn check(
+        &self,
+        client: &Client,
+        consent: &Consent,
+    ) -> Result<bool, CallError> {
+        let ours = self.is_ours(client, &consent.namespace).await?;
+        if ours || consent.pod_security.is_none() {
+            return Ok(ours);
+        }
+        let label = names::GUEST_LABEL;
+        let message = format!(
+            "the namespace exists and was not made for a guest; ask the host to label it `{label}=<guest owner>` or to delete it"
+        );
+        Err(CallError::Refused { code: 403, message })
+    }
+
     /// Whether it does not exist yet or was made by Hanse.
-    pub(super) async fn is_ours(&self, client: &Client, name: &str) -> Result<bool, CallError> {
+    async fn is_ours(&self, client: &Client, name: &str) -> Result<bool, CallError> {
         if let Some(ours) = self.fresh(name, |fresh| fresh.ours) {
             return Ok(ours);
         }
@@ -78,17 +95,22 @@ impl Namespaces {
     pub(super) async fn make(
         &self,
         cluster: &Cluster,
-        owner: &OwnerName,
         verified: &Verified<'_>,
         ours: bool,
+        has_fences: bool,
     ) -> Result<(), CallError> {
-        let consent = verified.consent();
+        let (owner, consent) = (&verified.key().owner, verified.consent());
         let (client, name) = (&cluster.client, &consent.namespace);
         let mut namespace =
             json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
         let mut limits = None;
         if let Some(level) = consent.pod_security.filter(|_| ours) {
-            limits = Some(Limits::of(&consent.limits, &cluster.namespace));
+            let operators = has_fences.then_some(cluster.namespace.as_str());
+            limits = Some(Limits::of(
+                &consent.limits,
+                operators,
+                &cluster.isolation.cluster_networks,
+            ));
             namespace["metadata"]["labels"] = json!({
                 names::GUEST_LABEL: owner.as_str(),
                 names::OWNER_LABEL: owner.as_str(),

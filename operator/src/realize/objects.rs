@@ -13,13 +13,17 @@ use kube::{
     api::{
         ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PropagationPolicy,
     },
-    core::{GroupVersionKind, ObjectMeta},
+    core::{GroupVersionKind, ObjectMeta, Request},
     discovery::{self, Scope},
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::{marks, object_id::ObjectId};
+use super::{
+    applier::{Bindings, impersonate},
+    marks,
+    object_id::ObjectId,
+};
 use crate::cluster::{CallError, bounded, creating, merging, optional};
 
 /// A kind as this API server serves it.
@@ -42,6 +46,36 @@ pub(super) struct Count {
     pub(super) replicas: u32,
     /// Whether it is stopped, or other hosts run some of its replicas. Then scaling down must delete no claim.
     pub(super) is_partial: bool,
+}
+
+/// A request that carries a whole manifest.
+#[derive(Clone, Copy)]
+pub(super) enum Write<'a> {
+    /// Server-side apply.
+    Apply(&'a PatchParams),
+    /// A dry run of creating the object. `Conflict` means that it is valid, and exists.
+    TryCreate,
+}
+
+impl Write<'_> {
+    pub(super) fn stores(self) -> bool {
+        matches!(self, Self::Apply(how) if !how.dry_run)
+    }
+}
+
+/// The identity that the API server authorizes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Actor {
+    Operator,
+    /// The impersonated `ServiceAccount` of the object's namespace.
+    Applier,
+}
+
+fn bad_request(error: impl std::fmt::Display) -> CallError {
+    CallError::Refused {
+        code: 400,
+        message: error.to_string(),
+    }
 }
 
 /// The objects of one page of a list.
@@ -103,6 +137,7 @@ pub(super) async fn served_in_any_version(
 /// The objects of this cluster, of any kind.
 pub(super) struct Objects {
     pub(super) client: Client,
+    pub(super) bindings: Bindings,
     /// The kinds found so far.
     kinds: Mutex<BTreeMap<KindVersion, Kind>>,
 }
@@ -111,6 +146,7 @@ impl Objects {
     pub(super) fn new(client: Client) -> Self {
         Self {
             client,
+            bindings: Bindings::default(),
             kinds: Mutex::default(),
         }
     }
@@ -226,16 +262,29 @@ impl Objects {
         }
     }
 
-    /// Server-side apply. Returns the object as the API server stored it, or would store it.
-    pub(super) async fn apply(
+    /// Returns the object as the API server stored it, or would store it.
+    pub(super) async fn write(
         &self,
         id: &ObjectId,
         version: &str,
         object: &Value,
-        how: &PatchParams,
+        how: Write<'_>,
+        actor: Actor,
     ) -> Result<Value, CallError> {
-        let api = self.api(id, version).await?;
-        let answer = bounded(api.patch(&id.name, how, &Patch::Apply(object))).await?;
+        let collection = Request::new(self.api(id, version).await?.resource_url());
+        let request = match how {
+            Write::Apply(how) => collection.patch(&id.name, how, &Patch::Apply(object)),
+            Write::TryCreate => {
+                let mut dry_run = creating();
+                dry_run.dry_run = true;
+                collection.create(&dry_run, object.to_string().into_bytes())
+            }
+        };
+        let mut request = request.map_err(bad_request)?;
+        if actor == Actor::Applier {
+            impersonate(request.headers_mut(), &id.namespace).map_err(bad_request)?;
+        }
+        let answer: DynamicObject = Box::pin(bounded(self.client.request(request))).await?;
         Ok(serde_json::to_value(answer).unwrap_or_default())
     }
 
@@ -255,25 +304,6 @@ impl Objects {
             },
         }});
         self.merge(id, version, &marks).await
-    }
-
-    /// A dry run of creating the object. `Conflict` means that it is valid, and exists.
-    pub(super) async fn try_create(
-        &self,
-        id: &ObjectId,
-        version: &str,
-        object: &Value,
-    ) -> Result<(), CallError> {
-        let object =
-            serde_json::from_value(object.clone()).map_err(|error| CallError::Refused {
-                code: 400,
-                message: error.to_string(),
-            })?;
-        let mut dry_run = creating();
-        dry_run.dry_run = true;
-        bounded(self.api(id, version).await?.create(&dry_run, &object))
-            .await
-            .map(drop)
     }
 
     /// Sets the replicas of an object at once, whatever else is wrong with it.

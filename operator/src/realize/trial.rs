@@ -1,4 +1,4 @@
-//! Tries a placement that nobody has decided: what would change here if it were realized. Nothing is stored.
+//! Tries a placement that nobody has decided: what would change here if it were realized. Nothing is stored but the applier's `RoleBinding`.
 //!
 //! It takes the steps of a round up to the call that applies an object, and has the API server answer that one without storing it. What
 //! a wave would make first, such as a namespace or a definition, is not there yet: what needs it is shown as it is written.
@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use hanse_core::{
+    isolation::RBAC_GROUP,
     trial::{Effect, Trial, Tried, hide_secrets},
     workload::Departure,
 };
@@ -71,6 +72,11 @@ impl Host {
             done,
             ..
         } = build(verified.map_err(|refusal| refusal.to_string())?);
+        let usable = self
+            .namespaces
+            .check(&self.cluster.client, verified.consent())
+            .await;
+        usable.map_err(|error| format!("Namespace '{}': {error}", verified.consent().namespace))?;
         let inventory = verified.take_inventory();
         let mut removed = inventory.objects.clone();
         let mut round = Round::new(self, &verified, inventory);
@@ -107,13 +113,14 @@ impl Round<'_> {
 
     /// An object as it is and as it would be.
     async fn try_one(&mut self, built: &mut BuiltObject) -> Result<(Value, Value), CallError> {
-        let kind = match self.kind_of(built).await {
+        match self.screen(built).await {
             Err(CallError::NotFound { .. }) if self.defines(&built.id) => {
                 return Ok((Value::Null, built.object.clone()));
             }
-            kind => kind?,
-        };
-        self.admit_one(built, &kind).await;
+            screened => screened?,
+        }
+        self.confine(built).await?;
+        self.admit_one(built).await;
         if built.shared {
             return Ok((Value::Null, Value::Null));
         }
@@ -135,12 +142,20 @@ impl Round<'_> {
         };
         let after = match self.apply_fields(built, &without_storing).await {
             Err(error) if error.lacks_namespace() => built.object.clone(),
+            Err(CallError::NotFound { .. }) if self.brings_role_of(built) => built.object.clone(),
             Err(CallError::Immutable { .. }) if self.may_recreate(built) => {
                 overlaid(&before, &built.object)
             }
             answer => answer?,
         };
         Ok((before, after))
+    }
+
+    /// Whether the object is a `RoleBinding` to a Role of the workload. The applier can bind only a Role that exists.
+    fn brings_role_of(&self, built: &BuiltObject) -> bool {
+        let mut manifests = self.verified.spec().manifests.iter();
+        built.id.is(RBAC_GROUP, "RoleBinding")
+            && manifests.any(|it| it.kind == "Role" && built.object["roleRef"]["name"] == it.name)
     }
 
     /// Whether the workload brings the definition of this object's kind.

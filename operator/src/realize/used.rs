@@ -2,6 +2,7 @@
 
 use hanse_core::{
     id::WorkloadKey,
+    isolation::APPLIER,
     workload::{GroupKind, is_in_every_namespace},
 };
 use kube::{
@@ -113,6 +114,7 @@ async fn foreign(
         let owned = namespace.is_some() && has_owner;
         let name = metadata.name.as_deref().unwrap_or_default();
         !owned
+            && (kind.resource.kind.as_str(), name) != ("RoleBinding", APPLIER)
             && !is_in_every_namespace(&kind.resource.kind, name)
             // An object of this workload that is still there was kept, or is still in its list.
 && (workload_of(metadata).as_ref() != Some(key) || metadata.deletion_timestamp.is_none())

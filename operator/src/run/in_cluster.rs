@@ -87,6 +87,7 @@ fn local_cluster(settings: &Settings, environment: &Environment, client: kube::C
         member: settings.name.clone(),
         owner: settings.owner.clone(),
         fence: settings.fence.clone(),
+        isolation: settings.isolation.clone(),
         clock: environment.clock.clone(),
         entropy: environment.entropy.clone(),
         backlog: Backlog::default(),
