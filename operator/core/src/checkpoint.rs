@@ -18,7 +18,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    certificate::{Attestation, Certificate, Handover, Roster},
     id::{Digest, FederationId, PrivateKey, PublicKey, Signature},
+    keyring::Link,
     state::State,
 };
 
@@ -124,6 +126,10 @@ pub struct SignedCheckpoint {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CheckpointError {
     #[error(
+        "the ledger up to entry {index} is signed neither by most voters that this member believes nor by their successors"
+    )]
+    UnknownVoters { index: u64 },
+    #[error(
         "{signed} of {voters} voters signed the ledger up to entry {index}, which is no majority"
     )]
     NoMajority {
@@ -211,8 +217,13 @@ impl SignedCheckpoint {
         })
     }
 
-    /// Whether most of those who voted at `kept` signed this one too. If not, the voters have changed since, and nothing that the caller
-    /// knows connects the two: it believes the new voters as it believed the first ones.
+    /// Its voters, as the roster of a member that believes it.
+    #[must_use]
+    pub fn roster(&self) -> Roster {
+        Roster::of_keys(self.checkpoint.federation, &self.checkpoint.voters)
+    }
+
+    /// Whether most voters of `kept` signed this checkpoint too.
     #[must_use]
     pub fn follows(&self, kept: &Self) -> bool {
         let before = &kept.checkpoint.voters;
@@ -228,4 +239,62 @@ pub struct Proof {
     pub signed: SignedCheckpoint,
     /// The way from the member's assignment to the root in it.
     pub path: Path,
+    /// The changes of voters and keys that lead to its signers.
+    #[serde(default)]
+    pub ancestry: Ancestry,
+}
+
+/// The changes of voters and keys that lead to the voters of a state.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ancestry {
+    handovers: Vec<Handover>,
+    rotations: BTreeMap<PublicKey, Vec<Link>>,
+}
+
+impl Ancestry {
+    /// The ancestry of the voters of `state`.
+    #[must_use]
+    pub fn of(state: &State) -> Self {
+        let voters = state
+            .voters
+            .iter()
+            .filter_map(|node| state.member_at(*node));
+        Self {
+            handovers: state.trust.handovers.iter().cloned().collect(),
+            rotations: voters
+                .map(|(_, row)| (row.key, row.trust.links.clone()))
+                .collect(),
+        }
+    }
+}
+
+impl Proof {
+    /// Checks that most voters of `roster`, or most of their successors, signed the checkpoint.
+    pub fn check_voters(&self, roster: &Roster) -> Result<(), CheckpointError> {
+        let Ancestry {
+            handovers,
+            rotations,
+        } = &self.ancestry;
+        let signatures = self
+            .signed
+            .signatures
+            .iter()
+            .map(|(key, signature)| Attestation {
+                key: *key,
+                signature: *signature,
+                links: rotations.get(key).cloned().unwrap_or_default(),
+            });
+        let certificate = Certificate {
+            signatures: signatures.collect(),
+            handovers: handovers.clone(),
+        };
+        let checkpoint = &self.signed.checkpoint;
+        if roster.certifies(&certificate, &checkpoint.message()) {
+            Ok(())
+        } else {
+            Err(CheckpointError::UnknownVoters {
+                index: checkpoint.index,
+            })
+        }
+    }
 }

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    certificate::Handover,
+    governance::Motion,
     grant::Grant,
     id::{
         Digest, Epoch, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey,
@@ -12,7 +14,7 @@ use crate::{
     },
     level::Level,
     reason::Reason,
-    state::{Basis, OutageCost, Surge},
+    state::{Basis, CircleRef, KeyShare, NextKey, OutageCost, Surge},
     timings::Timings,
     workload::{GroupKind, ManifestId, Share, Versions, WorkloadSpec, is_default},
 };
@@ -236,6 +238,38 @@ pub enum Command {
         /// What would be wanted.
         spec: WorkloadSpec,
     },
+    /// The issuer's owner votes for a motion.
+    Support {
+        /// The motion.
+        motion: Motion,
+    },
+    /// The issuer's owner takes its vote back.
+    Withdraw {
+        /// The motion.
+        motion: Motion,
+    },
+    /// The issuer has another key from now on.
+    RotateKey {
+        /// The key.
+        next: NextKey,
+    },
+    /// Keys for Secrets are to be encrypted to this public key of the issuer.
+    PublishRecipient {
+        /// A recipient of age.
+        recipient: String,
+    },
+    /// The issuer's owner gives members the key that opens some of its Secrets.
+    ShareKey {
+        /// The key's circle, which the first command creates.
+        circle: CircleRef,
+        /// The key, encrypted to each member.
+        shares: BTreeMap<MemberName, KeyShare>,
+    },
+    /// The leader: most voters consent to the next voters.
+    HandOver {
+        /// Their consent.
+        handover: Handover,
+    },
     /// The leader: from now on commands and rules of this level may be used. Refused unless all voters know it.
     RaiseLevel {
         /// Higher than the one before.
@@ -304,6 +338,12 @@ impl Command {
             Self::Describe { memory: 1.., .. } => (Lane::Member, Level::BOUNDED_OWNERS),
             Self::Describe { attributes, .. } => (Lane::Member, attributes.level()),
             Self::PutWorkload { spec, .. } => (Lane::Member, spec.level()),
+            Self::Support { .. }
+            | Self::Withdraw { .. }
+            | Self::RotateKey { .. }
+            | Self::PublishRecipient { .. }
+            | Self::ShareKey { .. } => (Lane::Member, Level::TRUST),
+            Self::HandOver { .. } => (Lane::Leader, Level::TRUST),
             Self::Fail { .. } => (Lane::Member, Level::TASKS_FAIL),
             Self::Try { .. } => (Lane::Member, Level::TRIALS),
             Self::Stray { .. } => (Lane::Member, Level::SUCCESSIONS),
@@ -339,6 +379,20 @@ impl Command {
         self.workload()
             .map_or(Level::FIRST, |key| Level::of_name(&key.name))
             .max(self.place().1)
+    }
+
+    /// Whether other members may be due the key of a circle afterwards.
+    pub(crate) fn may_change_readers(&self) -> bool {
+        matches!(
+            self,
+            Self::Revoke { .. }
+                | Self::Describe { .. }
+                | Self::PublishGrants { .. }
+                | Self::Support { .. }
+                | Self::RotateKey { .. }
+                | Self::PublishRecipient { .. }
+                | Self::ShareKey { .. }
+        )
     }
 
     /// The workload that a member's command is about.

@@ -14,6 +14,10 @@ use std::{collections::BTreeSet, ops::Bound, time::Duration};
 
 use crate::id::NodeId;
 
+mod terms;
+
+pub use terms::{MAX_TERM_STEP, TermCeiling};
+
 /// How often a leader sends a heartbeat to the other voters.
 pub const HEARTBEAT: Duration = Duration::from_millis(250);
 

@@ -38,6 +38,12 @@ impl Fingerprint {
         self.table("invitations", &last.invitations, &state.invitations);
         self.table("workloads", &last.workloads, &state.workloads);
         self.table("history", &last.history, &state.history);
+        self.table(
+            "tombstones",
+            &last.trust.tombstones,
+            &state.trust.tombstones,
+        );
+        self.table("circles", &last.trust.circles, &state.trust.circles);
         self.per_host("placements", &last.placements, &state.placements);
         self.per_host("prepared", &last.prepared, &state.prepared);
         self.per_host("removals", &last.removals, &state.removals);
@@ -48,6 +54,8 @@ impl Fingerprint {
         rest.invitations = start.invitations;
         rest.workloads = start.workloads;
         rest.history = start.history;
+        rest.trust.tombstones = start.trust.tombstones;
+        rest.trust.circles = start.trust.circles;
         rest.placements = start.placements;
         rest.prepared = start.prepared;
         rest.removals = start.removals;

@@ -262,6 +262,19 @@ impl PrivateKey {
         PublicKey(self.0.verifying_key().to_bytes())
     }
 
+    /// The X25519 secret that this key shares with `peer`; `None` if `peer` is no usable key.
+    #[must_use]
+    pub fn agree(&self, peer: &PublicKey) -> Option<[u8; 32]> {
+        let peer = VerifyingKey::from_bytes(&peer.0)
+            .ok()
+            .filter(|it| !it.is_weak())?;
+        Some(
+            peer.to_montgomery()
+                .mul_clamped(self.0.to_scalar_bytes())
+                .to_bytes(),
+        )
+    }
+
     /// Signs `message`. Deterministic: Ed25519 needs no randomness to sign.
     #[must_use]
     pub fn sign(&self, message: &[u8]) -> Signature {

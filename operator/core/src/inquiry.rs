@@ -7,13 +7,15 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    certificate::Certificate,
     checkup::Checkup,
     command::SignedCommand,
-    id::{MemberName, WorkloadKey},
+    id::{Digest, MemberName, WorkloadKey},
     schedule::{
         Change, Drain, Explanation, Hearsay, Shortage, Simulation, drain, explain, simulate,
     },
-    state::{Decision, Outage, State},
+    state::{CircleRef, Decision, KeyShare, Outage, Readers, State},
+    statement::Statement,
     trial::{self, Alike, Trial},
     voucher::Voucher,
 };
@@ -54,6 +56,34 @@ pub enum Question {
         /// At most [`MAX_CHANGES`].
         changes: Vec<Change>,
     },
+}
+
+/// A question that an operator asks for itself. It costs the leader no plan, so it does not wait behind a [`Question`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Lookup {
+    /// The signatures of most voters for a statement and a nonce.
+    Certify(Statement, Digest),
+    /// The readers of a circle of the member's owner.
+    Readers(CircleRef),
+    /// The member's share of the key of a circle.
+    KeyShare(Digest),
+}
+
+/// The answer to a [`Lookup`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Found {
+    /// To [`Lookup::Certify`].
+    Certificate(Certificate),
+    /// To [`Lookup::Readers`].
+    Readers(Readers),
+    /// To [`Lookup::KeyShare`].
+    KeyShare(KeyShare),
+    /// The statement is false, or there is no such circle or share.
+    Nothing,
+    /// Too few voters answered.
+    NoQuorum,
 }
 
 /// The answer.

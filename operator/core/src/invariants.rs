@@ -187,10 +187,17 @@ pub fn check_step(before: &State, after: &State) -> Result<(), Violation> {
 
 fn issuers_only_count(before: &State, after: &State) -> Checked {
     for (key, issuer) in &before.issuers {
-        let counts = after.issuers.get(key).is_some_and(|later| {
-            issuer.member.sequence <= later.member.sequence
-                && issuer.leader.sequence <= later.leader.sequence
-        });
+        // The numbers go on under a rotated key.
+        let member = before
+            .member_of(key)
+            .and_then(|(name, _)| after.members.get(name));
+        let counts = after
+            .issuers
+            .get(member.map_or(key, |row| &row.key))
+            .is_some_and(|later| {
+                issuer.member.sequence <= later.member.sequence
+                    && issuer.leader.sequence <= later.leader.sequence
+            });
         ensure(3, counts, || {
             format!("the numbers of {} are free again", key.short())
         })?;
@@ -205,7 +212,9 @@ fn members_only_change(before: &State, after: &State) -> Checked {
         };
         ensure(
             3,
-            (&member.key, &member.owner) == (&later.key, &later.owner),
+            member.owner == later.owner
+                && (member.key == later.key
+                    || later.trust.links.iter().any(|it| it.key == member.key)),
             || format!("{name} has another key or owner"),
         )?;
         let grows =

@@ -103,6 +103,10 @@ impl Level {
     /// A removal says whether its workload was deleted, and its host may still report completed tasks.
     pub const DELETIONS: Self = Self(3);
 
+    /// Owners need not trust one another: voters certify leaders, snapshots and deletions, owners vote on owners, members rotate their
+    /// keys, and Secrets are sealed.
+    pub const TRUST: Self = Self(3);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(3);
 

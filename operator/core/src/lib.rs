@@ -17,6 +17,8 @@
 //! - [`chain`], [`state`]: the ledger: what was asked, and what holds since.
 //! - [`fingerprint`]: one number for all of that, by which replicas are compared.
 //! - [`checkpoint`]: what most voters say together of it, as a member finds out without believing its leader.
+//! - [`statement`], [`certificate`]: single facts that most voters sign, and the voters that a verifier believes.
+//! - [`keyring`]: the keys of a member. [`governance`]: the motions on which owners vote.
 //! - [`backup`]: the ledger as a file that anybody can check.
 //! - [`voucher`]: who speaks for an owner, as a host finds out without believing its leader.
 //! - [`level`]: what builds of different age have in common, and [`strict`]: reading without skipping anything.
@@ -39,6 +41,7 @@
 pub mod active;
 pub mod backup;
 pub mod capacity;
+pub mod certificate;
 pub mod chain;
 pub mod checkpoint;
 pub mod checkup;
@@ -49,6 +52,7 @@ pub mod election;
 pub mod expression;
 pub mod fence;
 pub mod fingerprint;
+pub mod governance;
 pub mod grant;
 pub mod health;
 pub mod id;
@@ -57,6 +61,7 @@ pub mod invariants;
 pub mod isolation;
 pub mod json;
 pub mod jurisdiction;
+pub mod keyring;
 pub mod lease;
 pub mod level;
 pub mod mutation;
@@ -70,6 +75,7 @@ pub mod selector;
 mod shared;
 pub mod slice;
 pub mod state;
+pub mod statement;
 pub mod strict;
 pub mod suspicion;
 pub mod timings;

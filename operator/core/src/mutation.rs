@@ -3,6 +3,10 @@
 //! Only a build with the feature `mutations` has the switch; in all others [`is_on`] is false at compile time. No build
 //! that is shipped has the feature.
 
+use std::any::Any;
+
+use crate::id::MemberName;
+
 /// One fault: what it leaves out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutation {
@@ -32,10 +36,29 @@ pub enum Mutation {
     SeeRemoval,
     /// An operator acts on its cluster only when no other one of its member may.
     AwaitTurn,
+    /// Only an elected voter leads, and terms grow by bounded steps.
+    CheckLeader,
+    /// A snapshot and a change of voters need the signatures of most voters.
+    CheckSnapshot,
+    /// A member acts on a deletion or a new author only with a certificate.
+    CheckStatement,
+    /// A checkpoint counts only with the signatures of voters that the member believes.
+    CheckVoters,
+    /// Only the elected leader extends a lease.
+    CheckLease,
 }
 
 impl Mutation {
-    /// All of them.
+    /// The faults that only a hostile owner brings to light.
+    pub const OF_TRUST: [Self; 5] = [
+        Self::CheckLeader,
+        Self::CheckSnapshot,
+        Self::CheckStatement,
+        Self::CheckVoters,
+        Self::CheckLease,
+    ];
+
+    /// All other faults.
     pub const ALL: [Self; 13] = [
         Self::Sync,
         Self::StoreVote,
@@ -76,4 +99,32 @@ pub fn is_on(mutation: Mutation) -> bool {
 #[must_use]
 pub const fn is_on(_: Mutation) -> bool {
     false
+}
+
+/// Changes a message of a voter, which is given by name.
+#[cfg(feature = "mutations")]
+pub type Liar = Box<dyn Fn(&MemberName, &mut dyn Any)>;
+
+#[cfg(feature = "mutations")]
+thread_local! {
+    static LIAR: std::cell::RefCell<Option<Liar>> = const { std::cell::RefCell::new(None) };
+}
+
+/// From now on `liar` sees the messages of this thread's voters.
+#[cfg(feature = "mutations")]
+pub fn set_liar(liar: Option<Liar>) {
+    LIAR.set(liar);
+}
+
+/// `message` as `voter` passes it on: unchanged, unless the simulator makes the voter lie.
+#[cfg(feature = "mutations")]
+pub fn as_told_by<T: Any>(voter: &MemberName, mut message: T) -> T {
+    LIAR.with_borrow(|liar| liar.as_ref().map(|lie| lie(voter, &mut message)));
+    message
+}
+
+/// `message` unchanged, in a build without mutations.
+#[cfg(not(feature = "mutations"))]
+pub fn as_told_by<T: Any>(_: &MemberName, message: T) -> T {
+    message
 }

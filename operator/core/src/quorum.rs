@@ -9,12 +9,14 @@
 //!   possible; then of such a provider; then of such a region.
 //! - A voter whose seat is gone (its volume was lost, or its member revoked) is removed. One given up on is
 //!   replaced when somebody can take its seat, and keeps it until then.
+//! - From [`Level::TRUST`] on, only endorsed owners get voters, and no owner gains most votes while three owners can vote.
 //! - No step leaves a quorum without a majority that is alive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    id::NodeId,
+    certificate::Voters,
+    id::{NodeId, OwnerName, PublicKey},
     level::Level,
     state::{Lease, Member, State},
 };
@@ -90,6 +92,26 @@ pub fn next_step(state: &State, quorum: &Quorum) -> Step {
     }
 }
 
+/// Whether a voter consents to `next` in the place of the voters of `state`.
+#[must_use]
+pub fn consents(state: &State, next: &Voters) -> bool {
+    let quorum = Quorum::default();
+    let seats = Seats::of(state, &quorum);
+    let is_seated = |(node, key): (&NodeId, &PublicKey)| {
+        seats.members.get(node).is_some_and(|row| row.key == *key)
+    };
+    let nodes = next.keys().copied().collect();
+    let left = state
+        .voters
+        .iter()
+        .filter(|node| seats.members.contains_key(node))
+        .count();
+    next.iter().all(is_seated)
+        && next.len() == odd(next.len())
+        && next.len() >= odd(left).max(1)
+        && !seats.hands_over_the_majority(&state.voters, &nodes)
+}
+
 /// The members that may vote, by their seat. Those revoked have none.
 struct Seats<'a> {
     members: BTreeMap<NodeId, &'a Member>,
@@ -102,7 +124,7 @@ impl<'a> Seats<'a> {
         let seats = state.members.values().filter_map(|member| {
             let seat = member.seat.as_ref()?;
             let revoked = matches!(member.lease, Lease::Revoked { .. });
-            (!revoked).then_some((seat.node, member))
+            (!revoked && !member.trust.unendorsed).then_some((seat.node, member))
         });
         Self {
             members: seats.collect(),
@@ -164,17 +186,46 @@ impl<'a> Seats<'a> {
             .min(kept.len() + newcomers.len() + given_up.len())));
         let (alive, ailing): (Vec<_>, Vec<_>) =
             kept.into_iter().partition(|node| self.is_alive(*node));
-        let mut chosen = Vec::new();
-        chosen.extend(alive.contains(leader).then_some(*leader));
-        for group in [alive, ailing, newcomers, given_up] {
-            self.choose(&mut chosen, group, size);
+        let fewest = odd(alive.len() + ailing.len() + given_up.len());
+        for size in (fewest.min(size)..=size).rev().step_by(2) {
+            let mut chosen = Vec::new();
+            chosen.extend(alive.contains(leader).then_some(*leader));
+            for group in [&alive, &ailing, &newcomers, &given_up] {
+                self.choose(&mut chosen, group.clone(), size);
+            }
+            let target: BTreeSet<NodeId> = chosen.into_iter().collect();
+            if self.hands_over_the_majority(voters, &target) {
+                continue;
+            }
+            if self.has_quorum(&target) && self.has_quorum(voters) {
+                return target;
+            }
+            break;
         }
-        let target: BTreeSet<NodeId> = chosen.into_iter().collect();
-        if self.has_quorum(&target) && self.has_quorum(voters) {
-            target
-        } else {
-            voters.clone()
-        }
+        voters.clone()
+    }
+
+    /// Whether an owner has most of the votes `after` and had not `before`. With fewer than three owners that cannot be avoided.
+    fn hands_over_the_majority(&self, before: &BTreeSet<NodeId>, after: &BTreeSet<NodeId>) -> bool {
+        let gainer = self
+            .majority_owner(after)
+            .filter(|it| self.majority_owner(before) != Some(it));
+        let owners = || {
+            self.members
+                .values()
+                .map(|row| &row.owner)
+                .collect::<BTreeSet<_>>()
+        };
+        self.level >= Level::TRUST && gainer.is_some() && owners().len() >= 3
+    }
+
+    fn majority_owner(&self, voters: &BTreeSet<NodeId>) -> Option<&OwnerName> {
+        let owners = || {
+            voters
+                .iter()
+                .filter_map(|node| Some(&self.members.get(node)?.owner))
+        };
+        owners().find(|owner| owners().filter(|it| it == owner).count() * 2 > voters.len())
     }
 
     /// Fills `chosen` up to `size`, taking the candidate next that repeats the least.

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     command::{Attributes, Failure, SignedCommand},
     domain::FailureDomain,
+    governance::Pending,
     id::{
         Digest, Epoch, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey,
         WorkloadKey,
@@ -103,6 +104,12 @@ pub struct FederationView {
     /// The ledger's height when the leader last simulated the loss of every failure domain; 0 if it has not yet.
     #[serde(default)]
     pub drilled: u64,
+    /// The open motions of owners.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub motions: Vec<Pending>,
+    /// The last entry that may have changed the readers of a circle.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub readers_changed: u64,
 }
 
 /// One member as the others see it.

@@ -11,6 +11,7 @@
 //! - `membership` (who is in, who votes, who is alive), `workloads` (what is wanted) and `placements` (what runs where): the
 //!   rules.
 //! - `history`: the last decisions about each workload. `outages`: the last losses of members.
+//! - `trust`: handovers, key rotations and tombstones. `motions`: votes of owners. `circles`: the keys that seal Secrets.
 //! - `encoding`: the state as bytes.
 //! - `succession`: how it goes on when most voters are gone for good, which no entry can decide.
 
@@ -28,15 +29,18 @@ use crate::{
     mutation::{Mutation, is_on},
     per_host::{self, PerHost},
     timings::Timings,
+    workload::is_default,
 };
 
 mod authorize;
+mod circles;
 mod decisions;
 mod encoding;
 mod format1;
 mod history;
 mod member_table;
 mod membership;
+mod motions;
 mod outages;
 mod outcome;
 mod placements;
@@ -49,9 +53,11 @@ mod suppose;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod trust;
 mod workload_table;
 mod workloads;
 
+pub use circles::{CircleRef, KeyShare, Reader, Readers};
 pub use encoding::DecodeStateError;
 pub use history::{Basis, Decision, MAX_DECISIONS};
 pub use member_table::Members;
@@ -64,6 +70,7 @@ pub use rows::{
     Seat, Surge, Workload,
 };
 pub use succession::{AHEAD, Succession};
+pub use trust::{MemberTrust, NextKey, Trust};
 pub use workload_table::Workloads;
 
 use history::Author;
@@ -126,6 +133,9 @@ pub struct State {
     /// The last losses of members, the oldest first.
     #[serde(default, skip_serializing_if = "Vector::is_empty")]
     pub outages: Vector<Outage>,
+    /// The tables of [`Level::TRUST`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub trust: Trust,
 }
 
 /// Where an entry stands in the log.
@@ -178,6 +188,7 @@ impl Default for State {
             removals: PerHost::default(),
             history: OrdMap::new(),
             outages: Vector::new(),
+            trust: Trust::default(),
         }
     }
 }
@@ -221,11 +232,15 @@ impl State {
             Ok(Admission::Repeated(outcome)) => outcome,
             Err(rejection) => Outcome::Rejected { rejection },
             Ok(Admission::Next(command)) => {
+                let changes_readers = command.may_change_readers();
                 let executed = if self.format_1 || self.read_format_1(signed).is_some() {
                     self.execute_in_format_1(id.index, signed, *command)
                 } else {
                     self.execute(id.index, signed, *command)
                 };
+                if changes_readers && executed.is_ok() && !self.trust.circles.is_empty() {
+                    self.trust.readers_changed = id.index;
+                }
                 let outcome = match executed {
                     Ok(index) => Outcome::Accepted { index },
                     // It is kept, and may quote what was asked.
@@ -378,6 +393,12 @@ impl State {
             Command::Stray { workload } => self.reclaim(index, issuer, &workload),
             Command::Complete { workload, objects } => self.complete(&issuer, &workload, objects),
             Command::Fail { workload, objects } => self.fail(&issuer, &workload, objects),
+            Command::Support { motion } => self.support(index, &issuer, motion),
+            Command::Withdraw { motion } => self.withdraw(&issuer, &motion),
+            Command::RotateKey { next } => self.rotate_key(&issuer, next),
+            Command::PublishRecipient { recipient } => self.publish_recipient(&issuer, recipient),
+            Command::ShareKey { circle, shares } => self.share_key(index, circle, shares),
+            Command::HandOver { handover } => self.hand_over(handover),
             Command::SetTimings { timings } => self.set_timings(index, timings),
             Command::RaiseLevel { to } => self.raise_level(to),
             Command::SettleTimings { since } => self.settle_timings(since),

@@ -18,6 +18,7 @@ use crate::{
     schedule::{Hearsay, suppose_put},
     slice::{AssignedPlacement, placement_of},
     state::State,
+    workload::{REFERENCE_ANNOTATION, SEAL_ANNOTATION},
 };
 
 /// What one host is asked to try.
@@ -140,11 +141,17 @@ pub fn parts(
 
 /// Puts stars in the place of the values of a Secret, and words where they differ.
 pub fn hide_secrets(before: &mut Value, after: &mut Value) {
-    let is_secret = |object: &Value| object["kind"] == "Secret" && object["apiVersion"] == "v1";
+    let is_secret = |object: &Value| {
+        let annotations = &object["metadata"]["annotations"];
+        object["apiVersion"] == "v1"
+            && (object["kind"] == "Secret"
+                || annotations[SEAL_ANNOTATION] == "true"
+                || annotations[REFERENCE_ANNOTATION].is_string())
+    };
     if !is_secret(before) && !is_secret(after) {
         return;
     }
-    for field in ["data", "stringData"] {
+    for field in ["data", "stringData", "binaryData"] {
         hide_values(field, before, after);
     }
     // `kubectl apply` keeps a copy of all values there.

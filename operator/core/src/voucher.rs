@@ -5,9 +5,8 @@
 //! ([`KnownOwners`]) and accepts a further one only with vouchers that lead there. So neither a leader nor a majority of voters
 //! can run something in a cluster in the name of an owner that this cluster knows.
 //!
-//! A host does believe who an owner is when it first hears of it, as with the known hosts of SSH.
-//! A voucher does not expire, and does not show that its invitation was used only once. So a leader that lies could still add a cluster if it
-//! has the key of a revoked one, or an invitation that was used.
+//! A host believes an owner's key when it first hears of it, and a voucher does not expire. So from [`Level::TRUST`] on a host asks most
+//! voters instead ([`Statement::Author`](crate::statement::Statement::Author)).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -113,17 +112,56 @@ pub struct KnownOwners {
     vouched: bool,
     /// By owner.
     keys: BTreeMap<OwnerName, BTreeSet<PublicKey>>,
+    /// The first entry at which this member saw [`Level::TRUST`]. No leader can talk it back to the rules before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    strict_since: Option<u64>,
+    /// The addresses of the voters, as most voters last certified them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub seats: BTreeMap<PublicKey, String>,
 }
 
 impl KnownOwners {
     /// Whether it has met nobody.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.keys.is_empty()
+        *self == Self::default()
     }
 
-    /// Takes over who the owners are that it does not know yet.
+    /// The first entry at which this member saw [`Level::TRUST`].
+    #[must_use]
+    pub fn strict_since(&self) -> Option<u64> {
+        self.strict_since
+    }
+
+    /// Adds a key that most voters have certified for `owner`.
+    pub fn certified(&mut self, owner: &OwnerName, key: PublicKey) {
+        self.keys.entry(owner.clone()).or_default().insert(key);
+    }
+
+    /// Learns the first keys of new owners. From [`Level::TRUST`] on a slice adds no key, and removes the revoked and rotated keys.
     pub fn meet(&mut self, slice: &Slice) {
+        if slice.federation.level >= Level::TRUST || self.strict_since.is_some() {
+            // A newcomer has believed nothing under the rules before.
+            let index = if self.is_empty() {
+                0
+            } else {
+                slice.federation.index
+            };
+            self.strict_since = Some(self.strict_since.map_or(index, |since| since.min(index)));
+            let mut current = BTreeMap::<_, BTreeSet<_>>::new();
+            for row in slice
+                .members
+                .values()
+                .filter(|row| !row.lease.is_revoked() && self.know(&row.owner, &row.key))
+            {
+                current
+                    .entry(row.owner.clone())
+                    .or_default()
+                    .insert(row.key);
+            }
+            self.keys = current;
+            return;
+        }
         let met: BTreeSet<OwnerName> = if self.vouched {
             self.keys.keys().cloned().collect()
         } else {

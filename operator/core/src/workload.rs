@@ -25,6 +25,7 @@ use crate::{
 };
 
 mod affinity;
+mod audience;
 mod autoscale;
 mod bundle;
 mod check;
@@ -51,6 +52,7 @@ mod references;
 mod retention;
 mod rules;
 mod scale;
+mod sealed;
 mod services;
 mod share;
 mod size;
@@ -61,6 +63,7 @@ mod timetable;
 mod together;
 mod wave;
 
+pub use audience::{Audience, HostOwners};
 pub use autoscale::Autoscaler;
 pub use bundle::{Bundle, Companion, MAX_COMPANIONS, WorkloadRef};
 pub use check::SpecError;
@@ -86,6 +89,7 @@ pub use references::references;
 pub use retention::{Departure, EXTERNAL_ANNOTATION};
 pub use rules::{Adopt, Conflicts, ON_IMMUTABLE_ANNOTATION, OnImmutable, VolumePolicy, Volumes};
 pub use scale::{SCALE_ANNOTATION, ScalePath, ScalePaths, has_custom_kind};
+pub use sealed::{MissingValue, REFERENCE_ANNOTATION, SEAL_ANNOTATION, Sealed, Values};
 pub use services::{ENDPOINTS_ANNOTATION, LocalService};
 pub use share::{ScaleTarget, Share};
 pub use spread::{MAX_SPREAD, Spread};
@@ -193,6 +197,9 @@ pub struct PlacementRules {
     /// Jurisdictions the workload may be in, with all that is part of them; empty means any.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub domicile: BTreeSet<String>,
+    /// The other owners that may host it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub owners: HostOwners,
 }
 
 impl PlacementRules {
@@ -220,6 +227,7 @@ impl PlacementRules {
             survive: None,
             spread: Vec::new(),
             domicile: BTreeSet::new(),
+            owners: HostOwners::default(),
         }
     }
 }
@@ -269,6 +277,9 @@ pub struct WorkloadSpec {
     /// part of the [digest](Self::digest).
     #[serde(default, skip_serializing_if = "Level::is_first")]
     pub edition: Level,
+    /// The values of its Secrets. They are not part of the digest either.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sealed: Option<Box<Sealed>>,
 }
 
 /// For serde: what is as usual is not written.
@@ -303,6 +314,7 @@ impl WorkloadSpec {
             health: Vec::new(),
             bundle: None,
             edition: Level::FIRST,
+            sealed: None,
         };
         spec.check(namespace)?;
         Ok(spec)
@@ -383,6 +395,10 @@ impl WorkloadSpec {
             ),
             (stops, Level::STOPS),
             (
+                self.sealed.is_some() || self.placement.owners.0.is_some(),
+                Level::TRUST,
+            ),
+            (
                 self.placement.named().any(ObjectName::is_long),
                 Level::LONG_NAMES,
             ),
@@ -425,15 +441,16 @@ impl WorkloadSpec {
         sorted.map(|it| it.to_string()).unwrap_or_default()
     }
 
-    /// SHA-256 of [`WorkloadSpec::canonical`], without the edition: users do not write that.
+    /// SHA-256 of [`WorkloadSpec::canonical`], without the parts that users do not write.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        if !self.edition.is_first() {
-            return Self {
+        if !self.edition.is_first() || self.has_secrets() {
+            let mut written = Self {
                 edition: Level::FIRST,
                 ..self.clone()
-            }
-            .digest();
+            };
+            written.strip_sealing();
+            return Digest(Sha256::digest(written.canonical()).into());
         }
         Digest(Sha256::digest(self.canonical()).into())
     }

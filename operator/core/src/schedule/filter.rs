@@ -11,6 +11,7 @@ use crate::{
     rights,
     selector::{Effect, Taint},
     state::{Lease, Member},
+    workload::Sealed,
 };
 
 /// What the filters look at.
@@ -64,6 +65,8 @@ const CHAIN: &[Filter] = &[
     not_cordoned,
     // It has no taint that the workload does not tolerate; what runs stays, unless the taint says otherwise.
     taints_tolerated,
+    // The tenant consents to its owner.
+    owner_allowed,
     // Its operator understands what the workload asks for.
     operator_knows,
     // Its owner grants this owner, namespace and all kinds.
@@ -83,6 +86,8 @@ const CHAIN: &[Filter] = &[
     affordable,
     // It is where the law allows the workload to be.
     in_domicile,
+    // It can open the Secrets.
+    has_key,
 ];
 
 /// The first objection to the member hosting the workload; `None` if it may.
@@ -271,4 +276,37 @@ fn in_domicile(question: &Question<'_>) -> Option<Exclusion> {
     let jurisdiction = &question.member.attributes.jurisdiction;
     let objection = objection(&question.needs.domicile, jurisdiction)?;
     Some(Exclusion::new("OutsideDomicile", &objection))
+}
+
+fn owner_allowed(question: &Question<'_>) -> Option<Exclusion> {
+    let Question { needs, member, .. } = question;
+    let owner = &member.owner;
+    if !needs.owners.allow(&needs.owner, owner) {
+        return Some(Exclusion::new(
+            "OwnerNotAllowed",
+            &format!("its owner '{owner}' is not in `placement.owners`"),
+        ));
+    }
+    (needs.circle.is_some() && member.trust.unendorsed && !needs.owners.trust(&needs.owner, owner)).then(|| {
+Exclusion::new("NotEndorsed", &format!("the workload has Secrets, and owner '{owner}' is not endorsed yet: name it in `placement.owners`, or run `kubectl hanse endorse {owner}`"))
+})
+}
+
+/// A host keeps its replicas while a new key is on its way.
+fn has_key(question: &Question<'_>) -> Option<Exclusion> {
+    let circle = question
+        .needs
+        .circle
+        .filter(|it| *it != Sealed::WITHHELD.circle)?;
+    let trust = &question.member.trust;
+    if trust.circles.contains(&circle)
+        || trust.supposed
+        || question.placed.is_some_and(|part| !part.refused)
+    {
+        return None;
+    }
+    Some(Exclusion::new(
+        "NoKey",
+        "it has no key for the Secrets yet: a cluster of the workload's owner must be up to share it",
+    ))
 }

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     capacity::{ImageNumber, Resources},
-    id::{Namespace, OwnerName, WorkloadKey},
+    id::{Digest, Namespace, OwnerName, WorkloadKey},
     level::Level,
     price::Price,
     selector::{Expression, Toleration},
     state::Workload,
-    workload::{Broken, GroupKind, Preference, VersionedKind},
+    workload::{Broken, GroupKind, HostOwners, Preference, VersionedKind},
 };
 
 /// Everything about a workload that the filters look at, besides what hosts have or owe of it.
@@ -26,6 +26,9 @@ pub(super) struct Needs {
     pub(super) expressions: Vec<Expression>,
     pub(super) tolerations: Vec<Toleration>,
     pub(super) domicile: BTreeSet<String>,
+    pub(super) owners: HostOwners,
+    /// The circle whose key opens its Secrets.
+    pub(super) circle: Option<Digest>,
     pub(super) cel: Option<String>,
     pub(super) max_price: Option<Price>,
     pub(super) prefer: Vec<Preference>,
@@ -53,6 +56,8 @@ impl Needs {
             expressions: rules.match_expressions.clone(),
             tolerations: rules.tolerations.clone(),
             domicile: rules.domicile.clone(),
+            owners: rules.owners.clone(),
+            circle: workload.spec.sealed.as_ref().map(|it| it.circle),
             cel: rules.cel.clone(),
             max_price: rules.max_price,
             prefer: rules.prefer.clone(),

@@ -345,6 +345,7 @@ pub(crate) fn member_row(name: &str, seed: u8) -> Member {
         kinds: None,
         versions: None,
         forbidden_kinds: None,
+        trust: crate::state::MemberTrust::default(),
         seat: None,
         lease: Lease::Held { epoch: Epoch(1) },
         generation: Generation(1),

@@ -9,6 +9,7 @@ use super::{HostStanding, Slice};
 use crate::{
     command::{Command, SignedCommand},
     id::{Generation, MemberName, WorkloadKey},
+    level::Level,
     schedule::{Diagnosis, Shortage},
     shared,
     workload::WorkloadSpec,
@@ -41,15 +42,24 @@ pub struct OwnedWorkload {
 }
 
 impl OwnedWorkload {
+    /// Whether its author signed it as an edit of `generation` or of a later generation.
+    #[must_use]
+    pub fn succeeds(&self, generation: Generation) -> bool {
+        matches!(self.proof.read(), Ok(Command::PutWorkload { base, .. }) if generation <= base && base < self.generation)
+    }
+
     /// Whether its home signed it, by the list of members in `slice`. Who they are is the leader's word: that the home speaks for the owner
     /// is to be found out besides ([`KnownOwners`](crate::voucher::KnownOwners)).
     #[must_use]
     pub fn is_signed(&self, key: &WorkloadKey, slice: &Slice) -> bool {
         let home = slice.members.get(&self.home);
-        home.is_some_and(|home| home.owner == key.owner && home.key == self.proof.issuer)
-            && self.proof.verify(&slice.federation.id).is_ok_and(
-                |command| matches!(command, Command::PutWorkload { key: signed, .. } if signed == *key),
-            )
+        // The home may have rotated its key since.
+        let may_rotate = slice.federation.level >= Level::TRUST;
+        home.is_some_and(|home| {
+            home.owner == key.owner && (may_rotate || home.key == self.proof.issuer)
+        }) && self.proof.verify(&slice.federation.id).is_ok_and(
+            |command| matches!(command, Command::PutWorkload { key: signed, .. } if signed == *key),
+        )
     }
 }
 

@@ -45,6 +45,8 @@ pub(super) fn federation(
         timings: state.timings,
         silent_voters: silent.map(|(name, _)| (*name).clone()).collect(),
         drilled: standing.drilled,
+        motions: state.pending_motions(),
+        readers_changed: state.trust.readers_changed,
     })
 }
 

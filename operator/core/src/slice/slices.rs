@@ -243,6 +243,8 @@ impl Slices {
                 index,
                 head,
                 drilled,
+                readers_changed: now.readers_changed,
+                motions: now.motions.clone(),
                 ..before
             }
         });

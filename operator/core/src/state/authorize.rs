@@ -36,6 +36,14 @@ impl State {
         }
     }
 
+    /// A sponsor that could revoke the voters of other owners could make its minority a majority.
+    fn needs_a_motion(&self, asker: &Member, revoked: &MemberName) -> bool {
+        let is_foreign_voter = |row: &Member| row.owner != asker.owner && self.is_voter(row);
+        self.level >= Level::TRUST
+            && self.members.get(revoked).is_some_and(is_foreign_voter)
+            && !self.has_most_votes(&asker.owner)
+    }
+
     /// Whether `member`, called `name`, may ask `command`.
     fn permission(&self, name: &MemberName, member: &Member, command: &Command) -> Permission {
         match command {
@@ -48,9 +56,26 @@ impl State {
             }
             // Otherwise a member of another owner could bring in a cluster that speaks for this owner.
             Command::Invite { owner, .. } => Permission::of(
-                member.owner == *owner || !self.is_known_owner(owner),
+                member.owner == *owner || self.may_bring(name, owner),
                 format!("an invitation for owner '{owner}'"),
                 format!("members of owner '{owner}', because it is in the federation already"),
+            ),
+            Command::Revoke { member: revoked } if self.needs_a_motion(member, revoked) => {
+                Permission::of(
+                    false,
+                    format!("the removal of voter '{revoked}'"),
+                    "its owner's members, or by most voting owners with `kubectl hanse expel`",
+                )
+            }
+            Command::Support { motion } => Permission::of(
+                self.is_voting(&member.owner),
+                format!("the motion to {motion}"),
+                "owners that have a voter",
+            ),
+            Command::ShareKey { circle, .. } => Permission::of(
+                circle.owner == member.owner,
+                "a key for Secrets",
+                format!("members of owner '{}'", circle.owner),
             ),
             Command::Revoke { member: revoked } => Permission::of(
                 self.members.get(revoked).is_some_and(|row| {
@@ -80,12 +105,16 @@ impl State {
             | Command::RenewLeases { .. }
             | Command::Fence { .. }
             | Command::NoteCost { .. }
+            | Command::HandOver { .. }
             | Command::Assign { .. } => {
                 Permission::of(self.is_voter(member), "a leader's decision", "voters")
             }
             Command::Found { .. }
             | Command::Admit { .. }
             | Command::Describe { .. }
+            | Command::Withdraw { .. }
+            | Command::RotateKey { .. }
+            | Command::PublishRecipient { .. }
             | Command::Volunteer { .. }
             | Command::ChangeAddress { .. }
             | Command::PublishGrants { .. }

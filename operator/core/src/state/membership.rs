@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{Invitation, Lease, Member, Rejection, Seat, State};
+use super::{Invitation, Lease, Member, MemberTrust, Rejection, Seat, State};
 use crate::{
     command::{Attributes, Newcomer, SignedCommand, admission_message},
     id::{Epoch, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey, Signature},
@@ -103,6 +103,18 @@ impl State {
                 most: MAX_INVITATIONS_OF_ONE,
             });
         }
+        let patron =
+            |name: &MemberName| self.members.get(name).map(|row| self.patron_of(&row.owner));
+        let of_patron = self
+            .invitations
+            .values()
+            .filter(|it| it.expires_ms > self.time_ms && patron(&it.sponsor) == patron(sponsor));
+        if self.level >= Level::TRUST && of_patron.count() >= MAX_INVITATIONS / 2 {
+            return Err(Rejection::TooMany {
+                what: "open invitations of one owner and the owners that it invited".into(),
+                most: MAX_INVITATIONS / 2,
+            });
+        }
         if expires_ms <= self.time_ms {
             return Err(Rejection::Invalid {
                 reason: format!(
@@ -170,7 +182,7 @@ impl State {
             });
         }
         self.may_vouch(row, newcomer)?;
-        self.check_members(&newcomer.owner)?;
+        self.check_members(&newcomer.owner, &row.sponsor)?;
         if !invitation.verifies(&admission_message(&federation, newcomer), proof) {
             return Err(Rejection::Unverified {
                 reason: "the invitation does not cover this newcomer".into(),
@@ -196,7 +208,7 @@ impl State {
     fn may_vouch(&self, invitation: &Invitation, newcomer: &Newcomer) -> Result<(), Rejection> {
         let sponsor = self.members.get(&invitation.sponsor);
         if sponsor.is_some_and(|sponsor| sponsor.owner == newcomer.owner)
-            || !self.is_known_owner(&newcomer.owner)
+            || self.may_bring(&invitation.sponsor, &newcomer.owner)
         {
             return Ok(());
         }
@@ -204,6 +216,11 @@ impl State {
             what: format!("an admission for owner '{}'", newcomer.owner),
             by: "invitation of its own members, because it is in the federation already".into(),
         })
+    }
+
+    /// Whether `sponsor` may invite the first cluster of `owner`.
+    pub(super) fn may_bring(&self, sponsor: &MemberName, owner: &OwnerName) -> bool {
+        !self.is_known_owner(owner) || self.trust.readmitted.get(owner) == Some(sponsor)
     }
 
     fn enter(
@@ -222,7 +239,12 @@ impl State {
             }
             Some(_) => (None, Level::FIRST),
         };
+        let unendorsed = self.receive_owner(&owner, sponsor.as_ref());
         let member = Member {
+            trust: MemberTrust {
+                unendorsed,
+                ..MemberTrust::default()
+            },
             owner,
             key,
             sponsor,
@@ -270,6 +292,7 @@ impl State {
         // Nobody asks again what it had to offer, and its row stays.
         (member.grants, member.kinds, member.versions) = (Arc::default(), None, None);
         member.forbidden_kinds = None;
+        member.trust.recipient = None;
         self.keep_invitations(|invitation| invitation.sponsor != *name);
         self.release_revoked(name);
         Ok(())

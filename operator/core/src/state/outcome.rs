@@ -84,6 +84,12 @@ pub enum Rejection {
 }
 
 impl Rejection {
+    pub(super) fn invalid(reason: impl Into<String>) -> Self {
+        Self::Invalid {
+            reason: reason.into(),
+        }
+    }
+
     /// With its texts cut as all messages are.
     pub(super) fn bounded(mut self) -> Self {
         match &mut self {

@@ -324,6 +324,7 @@ impl State {
             !row.is_some_and(|row| row.lease.is_revoked()) || waits && removal.may_run_single()
         });
         if removed && !pending {
+            self.erase_clear_values(workload);
             self.workloads.remove(workload);
             self.history.remove(workload);
         }

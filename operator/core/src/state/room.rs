@@ -3,7 +3,7 @@
 use super::{Rejection, State, Workload, Workloads};
 use crate::{
     command::{Command, SignedCommand},
-    id::{OwnerName, WorkloadKey},
+    id::{MemberName, OwnerName, WorkloadKey},
     level::Level,
 };
 
@@ -73,9 +73,21 @@ impl State {
         memory.get(least_of_majority).unwrap_or(&USUAL_MEMORY) / MEMORY_PER_BYTE
     }
 
-    /// Whether there is room for one more member of `owner`.
-    pub(super) fn check_members(&self, owner: &OwnerName) -> Result<(), Rejection> {
-        let owned = self.members.values().filter(|row| row.owner == *owner);
+    /// Whether there is room for one more member of `owner`. Owners that are not endorsed count for the owner that brought them.
+    pub(super) fn check_members(
+        &self,
+        owner: &OwnerName,
+        sponsor: &MemberName,
+    ) -> Result<(), Rejection> {
+        let sponsor = self
+            .members
+            .get(sponsor)
+            .filter(|_| self.level >= Level::TRUST);
+        let patron = self.patron_of(sponsor.map_or(owner, |row| &row.owner));
+        let owned = self
+            .members
+            .values()
+            .filter(|row| self.patron_of(&row.owner) == patron);
         let owned = owned.count() as u64 + 1;
         let free = MAX_MEMBERS.saturating_sub(self.members.len() + 1) as u64;
         if owned > TIMES_FREE * free {

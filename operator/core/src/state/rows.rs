@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::outcome::Outcome;
+use super::{outcome::Outcome, trust::MemberTrust};
 use crate::{
     command::{Attributes, Failure, Lane, SignedCommand},
     grant::Grant,
@@ -95,6 +95,9 @@ pub struct Member {
     /// The served kinds for which its operator lacks RBAC rights; `None` if it has reported none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forbidden_kinds: Option<Arc<BTreeSet<GroupKind>>>,
+    /// Its endorsement and further keys.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub trust: MemberTrust,
     /// Its seat in the Raft group, where it offered to vote.
     pub seat: Option<Seat>,
     /// Its right to run what it was given.

@@ -45,6 +45,10 @@ impl State {
                 reason: format!("`to` must be higher than {}, not {to}", self.level),
             }),
             None => {
+                if self.level < Level::TRUST && to >= Level::TRUST {
+                    self.trust.since = self.index;
+                    self.trust.erase_up_to = self.index;
+                }
                 self.level = to;
                 Ok(())
             }

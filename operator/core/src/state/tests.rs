@@ -33,6 +33,7 @@ mod properties;
 mod slices;
 mod succession;
 mod terms;
+mod trust;
 mod vouchers;
 mod workloads;
 

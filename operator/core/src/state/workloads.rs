@@ -13,7 +13,7 @@ use crate::{
     level::Level,
     reason::Reason,
     shared,
-    workload::{ManifestId, Mode, Rebalance, RunOn, ScaleTarget, Share, WorkloadSpec},
+    workload::{ManifestId, Mode, Rebalance, RunOn, ScaleTarget, Sealed, Share, WorkloadSpec},
 };
 
 impl State {
@@ -26,13 +26,20 @@ impl State {
         base: Generation,
         spec: WorkloadSpec,
     ) -> Result<u64, Rejection> {
-        spec.check_edition()
+        spec.check_edition_in_order(&key.namespace)
             .map_err(|reason| Rejection::Invalid { reason })?;
         self.check_long_names(&key, &spec)?;
         spec.check(&key.namespace)
             .map_err(|error| Rejection::Invalid {
                 reason: error.to_string(),
             })?;
+        if spec.sealed.as_deref().is_some_and(|it| {
+            *it != Sealed::WITHHELD && !self.trust.circles.contains_key(&it.circle)
+        }) {
+            return Err(Rejection::NotFound {
+                what: "key for its Secrets".into(),
+            });
+        }
         let existing = self.workloads.get(&key);
         let longest_grace = existing.map_or(0, |workload| workload.longest_grace);
         let removed = existing.is_some_and(|workload| workload.removed);
@@ -41,7 +48,11 @@ impl State {
         }
         // What is put under the name of a removed workload is another one. What hosts still owe of the removed one stays.
         let existing = existing.filter(|_| !removed);
-        if let Some(workload) = existing.filter(|workload| *workload.spec == spec) {
+        // After a rotation the home signs its workloads again.
+        let is_signed = |row: &Workload| {
+            self.level < Level::TRUST || row.home != home || row.proof.issuer == signed.issuer
+        };
+        if let Some(workload) = existing.filter(|row| *row.spec == spec && is_signed(row)) {
             // The same specification by another author: nothing to decide.
             return Ok(workload.generation.0);
         }
@@ -80,6 +91,10 @@ impl State {
             self.take_all_away(index, &key);
         }
         self.remove_companions(index, &key, &dropped, false)?;
+        self.trust.tombstones.remove(&key);
+        if !workload.spec.has_clear_values() {
+            self.erase_clear_values(&key);
+        }
         self.workloads.insert(key, workload);
         Ok(index)
     }
@@ -230,6 +245,7 @@ impl State {
             workload.spec.volumes.on_delete.into()
         };
         let companions = workload.spec.companions(key);
+        self.bury(index, key);
         let hosts = self.hosts(key);
         self.placements.remove_all_of(key);
         self.prepared.remove_all_of(key);

@@ -190,19 +190,12 @@ impl WorkloadSpec {
         if !(1..=MAX_MANIFESTS).contains(&self.manifests.len()) {
             return Err(SpecError::ManifestCount(self.manifests.len()));
         }
-        let mut seen = BTreeSet::new();
-        for manifest in &self.manifests {
-            check_manifest(manifest, namespace)?;
-            if !seen.insert(manifest.id()) {
-                return Err(SpecError::Twice {
-                    object: manifest.to_string(),
-                });
-            }
-        }
+        check_manifests(&self.manifests, namespace)?;
         self.check_counts()?;
         self.check_timetable()?;
         self.check_stops(!self.has_edition())?;
         self.check_bundle()?;
+        self.placement.owners.check()?;
         self.check_fencing()?;
         self.check_requirements()?;
         self.check_choice()?;
@@ -362,6 +355,22 @@ fn own_address(service: &Json) -> Option<String> {
     (!address.is_empty() && address != "None").then(|| address.to_owned())
 }
 
+pub(super) fn check_manifests(
+    manifests: &[Manifest],
+    namespace: &Namespace,
+) -> Result<(), SpecError> {
+    let mut seen = BTreeSet::new();
+    for manifest in manifests {
+        check_manifest(manifest, namespace)?;
+        if !seen.insert(manifest.id()) {
+            return Err(SpecError::Twice {
+                object: manifest.to_string(),
+            });
+        }
+    }
+    Ok(())
+}
+
 pub(super) fn check_manifest(manifest: &Manifest, namespace: &Namespace) -> Result<(), SpecError> {
     check_object(manifest)?;
     match manifest.namespace() {
@@ -374,8 +383,8 @@ pub(super) fn check_manifest(manifest: &Manifest, namespace: &Namespace) -> Resu
     }
 }
 
-/// The rules for each object by itself.
-pub(super) fn check_object(manifest: &Manifest) -> Result<(), SpecError> {
+/// The rules for the names, the kind and the wave of an object.
+pub(super) fn check_head(manifest: &Manifest) -> Result<(), SpecError> {
     check_names(manifest)?;
     let object = manifest.to_string();
     if manifest.group_kind().group == "hanse.dev" {
@@ -385,7 +394,13 @@ pub(super) fn check_object(manifest: &Manifest) -> Result<(), SpecError> {
     if items.is_some() && manifest.kind.ends_with("List") {
         return Err(SpecError::List { object });
     }
-    manifest.own_wave()?;
+    manifest.own_wave().map(drop)
+}
+
+/// The rules for each object by itself.
+pub(super) fn check_object(manifest: &Manifest) -> Result<(), SpecError> {
+    check_head(manifest)?;
+    let object = manifest.to_string();
     manifest.own_scale()?;
     let is_set = |pointer: &str| {
         let value = manifest.object().pointer(pointer);

@@ -4,8 +4,11 @@
 //! specification gets the edition with its first edit at level 3, and only if a rule concerns it, so older operators can still host
 //! all other workloads.
 
-use super::{Manifest, SpecError, WorkloadSpec};
-use crate::level::Level;
+use super::{
+    Manifest, SpecError, WorkloadSpec,
+    check::{check_head, check_manifests},
+};
+use crate::{id::Namespace, level::Level};
 
 /// The most manifests without an edition.
 const MAX_MANIFESTS_WITHOUT_EDITION: usize = 64;
@@ -31,6 +34,23 @@ impl WorkloadSpec {
         let is_affected =
             |it: &Manifest| it.group_kind().is_keda_scaler() || it.is_external() || it.is_hook();
         self.manifests.iter().any(is_affected) || !self.local_services().is_empty()
+    }
+
+    /// [`check_edition`](Self::check_edition), but of several faults it names the fault that level 2 finds first.
+    pub(crate) fn check_edition_in_order(&self, namespace: &Namespace) -> Result<(), String> {
+        let Err(reason) = self.check_edition() else {
+            return Ok(());
+        };
+        let at = self
+            .manifests
+            .iter()
+            .position(|it| it.says_scale() && it.group_kind().was_built_in());
+        if let Some(at) = at.filter(|_| self.manifests.len() <= MAX_MANIFESTS_WITHOUT_EDITION) {
+            check_manifests(&self.manifests[..at], namespace)
+                .and_then(|()| check_head(&self.manifests[at]))
+                .map_err(|error| error.to_string())?;
+        }
+        Err(reason)
     }
 
     /// Refuses a specification that needs an edition and has none. The message is stored in the ledger, so it is worded as by

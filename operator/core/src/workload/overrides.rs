@@ -186,7 +186,7 @@ pub fn overridden<'l>(
 }
 
 impl Override {
-    fn targets(&self, manifest: &Manifest) -> bool {
+    pub(super) fn targets(&self, manifest: &Manifest) -> bool {
         let Which { kind, name } = &self.manifests;
         kind.as_ref().is_none_or(|kind| *kind == manifest.kind)
             && name.as_ref().is_none_or(|name| *name == manifest.name)

@@ -12,7 +12,7 @@ use crate::{
     domain::FailureDomain,
     id::{Epoch, Generation, MemberName, PublicKey},
     level::Level,
-    state::{Lease, Member, State},
+    state::{Lease, Member, MemberTrust, State},
 };
 
 /// The plans after one another that a change may take. A move takes two: one takes away, one places.
@@ -81,6 +81,10 @@ impl World {
                     kinds: None,
                     versions: None,
                     forbidden_kinds: None,
+                    trust: MemberTrust {
+                        supposed: true,
+                        ..MemberTrust::default()
+                    },
                     seat: None,
                     lease: Lease::Held {
                         epoch: Epoch(index),

@@ -25,7 +25,11 @@ fn proof(ledger: &Ledger, signers: &[u8]) -> Proof {
         signed.add(key.public(), key.sign(&message));
     }
     let path = tree.path(&member("two")).unwrap();
-    Proof { signed, path }
+    Proof {
+        ancestry: crate::checkpoint::Ancestry::default(),
+        signed,
+        path,
+    }
 }
 
 /// What `two` finds if these are its slices.

@@ -1,0 +1,161 @@
+//! Facts about the ledger that a member does not take from the leader alone.
+//!
+//! Before a member deletes data, accepts a new author or hands out a key, it sends a [`Statement`] and a nonce to the leader. Each voter
+//! signs them if the statement holds in its own replica, where every command was checked against its owner's signature.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    certificate::Certificate,
+    id::{
+        Digest, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey, Signature,
+        WorkloadKey,
+    },
+    state::{CircleRef, Removal, State},
+};
+
+/// A fact about the ledger.
+#[allow(missing_docs, reason = "each variant's sentence names its fields")]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Statement {
+    /// `key` is the current key of a member of `owner` that is not revoked.
+    Author { owner: OwnerName, key: PublicKey },
+    /// The command with `signature` is the current version of `workload`.
+    Current {
+        workload: WorkloadKey,
+        signature: Signature,
+    },
+    /// The owner of `workload` deleted it after generation `after`.
+    Deleted {
+        workload: WorkloadKey,
+        after: Generation,
+    },
+    /// `host` has to remove `workload` on the terms of `removal`.
+    Removal {
+        workload: WorkloadKey,
+        host: MemberName,
+        removal: Removal,
+    },
+    /// The [`Readers`](crate::state::Readers) of `circle` have the hash `digest`.
+    Readers {
+        circle: Box<CircleRef>,
+        digest: Digest,
+    },
+    /// All members of `owner` are revoked.
+    Expelled { owner: OwnerName },
+    /// The voters that can be dialled have these keys and `addresses`.
+    Seats {
+        addresses: BTreeMap<PublicKey, String>,
+    },
+}
+
+impl Statement {
+    /// The bytes that voters sign.
+    #[must_use]
+    pub fn message(&self, federation: &FederationId, nonce: &Digest) -> Vec<u8> {
+        let body = serde_json::to_vec(self).unwrap_or_default();
+        [&b"hanse/statement/v1\0"[..], &federation.0, &nonce.0, &body].concat()
+    }
+
+    /// Whether it is true of `state`.
+    #[must_use]
+    pub fn holds(&self, state: &State) -> bool {
+        match self {
+            Self::Author { owner, key } => state
+                .member_of(key)
+                .is_some_and(|(_, row)| row.owner == *owner && !row.lease.is_revoked()),
+            Self::Current {
+                workload,
+                signature,
+            } => state
+                .workloads
+                .get(workload)
+                .is_some_and(|row| !row.removed && row.proof.signature == *signature),
+            Self::Deleted { workload, after } => state.was_deleted(workload, *after),
+            Self::Removal {
+                workload,
+                host,
+                removal,
+            } => state.removals.get(workload, host) == Some(removal),
+            Self::Readers { circle, digest } => state
+                .readers(circle)
+                .is_some_and(|it| it.digest() == *digest),
+            Self::Expelled { owner } => !state.has_members(owner),
+            Self::Seats { addresses } => {
+                let voters = state
+                    .voters
+                    .iter()
+                    .filter_map(|node| state.member_at(*node));
+                let seats =
+                    voters.filter_map(|(_, row)| Some((row.key, row.seat.clone()?.address)));
+                seats
+                    .filter(|(_, address)| !address.is_empty())
+                    .collect::<BTreeMap<_, _>>()
+                    == *addresses
+            }
+        }
+    }
+
+    /// Whether `asker` may learn whether it holds.
+    #[must_use]
+    pub fn is_open_to(&self, asker: &MemberName, state: &State) -> bool {
+        let is_of = |owner: &OwnerName| {
+            state
+                .members
+                .get(asker)
+                .is_some_and(|row| row.owner == *owner)
+        };
+        match self {
+            Self::Deleted { workload, .. } => is_of(&workload.owner),
+            Self::Readers { circle, .. } => is_of(&circle.owner),
+            Self::Removal { host, .. } => host == asker,
+            // The asker of `Current` has the signed command already.
+            Self::Current { .. }
+            | Self::Author { .. }
+            | Self::Expelled { .. }
+            | Self::Seats { .. } => true,
+        }
+    }
+}
+
+/// The proof that most voters elected a leader.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mandate {
+    /// The term.
+    pub term: u64,
+    /// The leader's seat.
+    pub node: NodeId,
+    /// The key with which the leader authenticates its leases.
+    pub key: PublicKey,
+    /// The signed votes.
+    pub certificate: Certificate,
+}
+
+impl Mandate {
+    /// A mandate without votes.
+    #[must_use]
+    pub fn new(term: u64, node: NodeId, key: PublicKey) -> Self {
+        Self {
+            term,
+            node,
+            key,
+            certificate: Certificate::default(),
+        }
+    }
+
+    /// The bytes that a voter signs with its vote.
+    #[must_use]
+    pub fn message(&self, federation: &FederationId) -> Vec<u8> {
+        [
+            &b"hanse/vote/v1\0"[..],
+            &federation.0,
+            &self.term.to_be_bytes(),
+            &self.node.0.to_be_bytes(),
+            &self.key.0,
+        ]
+        .concat()
+    }
+}
