@@ -136,6 +136,15 @@ pub struct FederationStatus {
     /// this cluster may be.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported_time: Option<Time>,
+    /// The requests to endorse, expel or readmit an owner that lack a majority, at most 64.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub requests: Vec<OwnerRequest>,
+    /// The public key of age to which `kubectl hanse` encrypts the files of `diff` and `simulate`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 4096))]
+    pub question_key: Option<String>,
     /// `Ready`: attached and quorate. `Quorate`: a majority of voters is in contact. `Attached`: this member's stream to
     /// the leader is open. `Configured`: this operator's flags equal the federation's timings, and the ledger accepted what
     /// was requested here. `Braked`: so many members are silent at once that their replicas are not placed elsewhere before
@@ -190,4 +199,28 @@ pub enum Quorum {
     Degraded,
     /// No majority is in contact.
     Lost,
+}
+
+/// A request on which the owners vote.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OwnerRequest {
+    /// `endorse`, `expel` or `readmit`.
+    #[schemars(length(min = 1, max = 16))]
+    pub action: String,
+    /// The owner that the request is about.
+    #[schemars(length(min = 1, max = 63))]
+    pub owner: String,
+    /// For `readmit`: the member that may then invite the owner's next cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub sponsor: Option<String>,
+    /// The voting owners that support the request.
+    #[serde(default)]
+    #[schemars(length(max = 16), inner(length(min = 1, max = 63)))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub supporters: Vec<String>,
+    /// How many supporters it needs: a majority of the owners that have a voter.
+    #[schemars(range(min = 0, max = 16))]
+    pub needed: i32,
 }

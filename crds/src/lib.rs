@@ -37,7 +37,7 @@ pub mod workload;
 
 pub use condition::{Condition, ConditionStatus, set_condition};
 pub use federation::{
-    Checkpoint, Federation, FederationRole, FederationSpec, FederationStatus, Quorum,
+    Checkpoint, Federation, FederationRole, FederationSpec, FederationStatus, OwnerRequest, Quorum,
 };
 pub use manifest::{Manifest, all, manifest_yaml, manifests};
 pub use member::{
@@ -54,6 +54,6 @@ pub use workload::{
     HealthRule, ImagePreference, LabelExpression, LabelOperator, MemberSelector, NEVER,
     OnDisconnect, OnImmutable, OverriddenManifests, Override, PatchOperation, PatchOperator,
     Placement, PlacementMode, PlacementState, PlacementStatus, Preference, PricePreference,
-    Rebalance, ReplicasAt, Requirements, ScaledObject, Spread, StandbyStatus, SurgeWhen, Survives,
-    Toleration, UpdateRules, VolumePolicy, Volumes, Weight,
+    Rebalance, Reference, ReferenceKind, ReplicasAt, Requirements, ScaledObject, Spread,
+    StandbyStatus, SurgeWhen, Survives, Toleration, UpdateRules, VolumePolicy, Volumes, Weight,
 };

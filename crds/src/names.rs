@@ -103,3 +103,17 @@ pub const INVITATION_EXPIRES_AFTER_KEY: &str = "expiresAfter";
 pub const INVITATION_KEY: &str = "invitation";
 /// Data key of that `Secret`, written by the operator: why there is none.
 pub const INVITATION_ERROR_KEY: &str = "error";
+
+/// Label of a user on a Secret or `ConfigMap`: its value [`TRUE`] lets the workloads of its namespace refer to it.
+pub const SHAREABLE_LABEL: &str = "hanse.dev/shareable";
+
+/// Annotation on the `Federation`: asks the operator to replace the key that it names.
+pub const ROTATE_KEY_ANNOTATION: &str = "hanse.dev/rotate-key";
+
+/// Between the verb and the owner in the name of an annotation on the `Federation` that casts a vote: `expel.hanse.dev/OWNER`. The
+/// value is [`TRUE`], or for `readmit` the sponsor.
+pub const VOTE_INFIX: &str = ".hanse.dev/";
+/// The value of that annotation that takes the vote back.
+pub const VOTE_WITHDRAWN: &str = "false";
+/// The beginning of the value with which the operator answers a vote that the ledger rejected.
+pub const VOTE_REJECTED: &str = "rejected: ";

@@ -9,6 +9,7 @@ mod failover;
 mod overrides;
 mod placement;
 mod preference;
+mod reference;
 mod status;
 
 pub use bundle::{Bundle, Companion, WorkloadRef};
@@ -19,6 +20,7 @@ pub use placement::{
     ReplicasAt, Requirements, ScaledObject, Spread, Toleration,
 };
 pub use preference::{Division, ImagePreference, Preference, PricePreference, Rebalance, Weight};
+pub use reference::{Reference, ReferenceKind};
 pub use status::{
     Exclusion, FederatedWorkloadStatus, Fencing, PlacementState, PlacementStatus, StandbyStatus,
     Survives,
@@ -177,6 +179,13 @@ pub struct FederatedWorkloadSpec {
     /// Ties together the workloads of a chart that is too large for one, or spans namespaces. `kubectl hanse wrap` writes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bundle: Option<Bundle>,
+
+    /// Secrets and `ConfigMaps` of this namespace that every host gets a copy of, at most 32. Their values travel encrypted, and the
+    /// copies follow each change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub references: Vec<Reference>,
 }
 
 /// When the objects of a kind are healthy, as expressions of CEL about `object`, which is such an object as its host has it.

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     member::TaintEffect,
-    schema::{self, JURISDICTION, MAX_PRICE},
+    schema::{self, DNS_LABEL_OR_ALL, JURISDICTION, MAX_PRICE},
 };
 
 /// One of the manifests.
@@ -146,6 +146,12 @@ pub struct Placement {
     #[schemars(length(max = 32), inner(length(min = 1, max = 32), regex(pattern = JURISDICTION)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub domicile: BTreeSet<String>,
+    /// The other owners that may host this workload, and so read its Secrets. `[]`: own clusters only. `*`: any owner that grants it, and
+    /// with Secrets any such owner that is endorsed. Absent: the chart value `placement.defaultOwners`, or else `*`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Vec<String>", length(max = 64), inner(length(min = 1, max = 40), regex(pattern = DNS_LABEL_OR_ALL)))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub owners: Option<BTreeSet<String>>,
 }
 
 /// So many replicas from a time on.

@@ -28,6 +28,11 @@ pub struct FederatedWorkloadStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub home: Option<String>,
+    /// The owners whose clusters can decrypt the Secrets of this workload, at most 1,000. Absent: it has no sealed values.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 1000), inner(length(min = 1, max = 63)))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub secret_readers: Vec<String>,
     /// Replicas asked for, over all members.
     #[serde(default)]
     #[schemars(range(min = 0, max = 100_000_000))]
