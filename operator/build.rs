@@ -9,6 +9,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".hanse.federation.v1.Down.slice")
         .bytes(".hanse.federation.v1.Down.slice_part")
         .compile_fds(compiled("proto/federation.proto")?)?;
-    tonic_prost_build::configure().compile_fds(compiled("proto/raft.proto")?)?;
+    tonic_prost_build::configure()
+        .enum_attribute(
+            ".hanse.raft.v1.SnapshotPart.part",
+            "#[allow(clippy::large_enum_variant)]",
+        )
+        .compile_fds(compiled("proto/raft.proto")?)?;
     Ok(())
 }

@@ -5,6 +5,7 @@
 
 mod copied;
 mod recovery;
+mod rotation;
 mod shared;
 
 use std::{collections::BTreeSet, time::Duration};
@@ -38,11 +39,13 @@ use crate::{
         proto::federation::{JoinRequest, JoinResponse, federation_client::FederationClient},
         redirect::named_by,
     },
+    replicate::witness::OwnMember as _,
     settings::{Entry, Settings},
     uplink::{Uplink, voters_of},
 };
 
 pub use recovery::recover;
+pub(crate) use rotation::KeyStore;
 pub use shared::SharedIdentity;
 use shared::WRITES_EVERY;
 
@@ -320,7 +323,10 @@ pub async fn remember(
             );
         }
         warned = differences;
-        let voters: BTreeSet<Peer> = voters_of(&slice, Some(own)).into_iter().collect();
+        let voters: BTreeSet<Peer> = voters_of(&slice, Some(own))
+            .into_iter()
+            .filter(|it| !uplink.ring().has(&it.key))
+            .collect();
         let written = membership.change(|known| {
             known.timings = slice.federation.timings;
             // Also by an operator that does not act on the cluster: what it passes on must not lack them.

@@ -49,6 +49,33 @@ pub fn open_key(
     Ok(key)
 }
 
+/// The file in the data directory, and the item of the shared Secret, with the keys after the first: one per line, the oldest first.
+pub const ROTATED_FILE: &str = "rotated.keys";
+
+/// The keys of a [`ROTATED_FILE`]; `None` if a line is no key.
+pub(crate) fn parse_rotated(text: &str) -> Option<Vec<PrivateKey>> {
+    text.lines().map(parse_key).collect()
+}
+
+/// The text of a [`ROTATED_FILE`].
+pub(crate) fn rotated_text(keys: &[PrivateKey]) -> String {
+    keys.iter()
+        .map(|key| [KEY_PREFIX, &hex::encode(key.seed()), "\n"].concat())
+        .collect()
+}
+
+/// The keys after the first in `directory`.
+pub(crate) fn read_rotated(directory: &Path) -> Result<Vec<PrivateKey>, IdentityError> {
+    let path = directory.join(ROTATED_FILE);
+    parse_rotated(&file::read_private(&path)?.unwrap_or_default())
+        .ok_or(IdentityError::MalformedKey { path })
+}
+
+/// Stores the keys after the first. They are on disk when this returns.
+pub(crate) fn write_rotated(directory: &Path, keys: &[PrivateKey]) -> Result<(), IdentityError> {
+    file::write(&directory.join(ROTATED_FILE), rotated_text(keys).as_bytes())
+}
+
 /// The key in `path`, or `None` if there is no such file.
 fn read_key(path: &Path) -> Result<Option<PrivateKey>, IdentityError> {
     let Some(text) = file::read_private(path)? else {

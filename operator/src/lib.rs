@@ -12,6 +12,7 @@
 //! - [`uplink`]: what every member runs: one stream to a voter, its slice, its commands.
 //! - [`voter`]: what a voter and the leader run: seat, sessions, leases, planning.
 //! - [`authors`]: who may speak for an owner.
+//! - [`seal`]: encrypts and decrypts the Secrets of workloads.
 //! - [`observe`]: objects that owners write in the local cluster become commands.
 //! - [`realize`]: placements on this member become objects.
 //! - [`report`]: decisions and their results become status.
@@ -34,6 +35,7 @@ pub mod realize;
 pub mod replicate;
 pub mod report;
 pub mod run;
+pub mod seal;
 pub mod settings;
 pub mod uplink;
 pub mod voter;

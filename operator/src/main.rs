@@ -88,7 +88,8 @@ async fn run(arguments: RunArguments) -> anyhow::Result<()> {
     let network = TcpNetwork {
         via: arguments.via(),
     };
-    let environment = Environment::of_this_machine(network, Some(client(&arguments).await?));
+    let mut environment = Environment::of_this_machine(network, Some(client(&arguments).await?));
+    environment.build.raises_after = arguments.raise_level_after;
     let stop = stop_requested();
     tokio::pin!(stop);
     let operator = tokio::select! {

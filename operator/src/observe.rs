@@ -9,6 +9,8 @@
 //! | [`kinds`] | the same, and the API server's discovery | `PublishKinds` |
 //! | [`rights`] | the same, and the operator's own RBAC rules | `PublishForbiddenKinds` |
 //! | [`revocation`] | other clusters' `Member`s with the annotation `hanse.dev/revoke` | `Revoke` |
+//! | [`motions`] | this cluster's `Federation` with a vote in an annotation | `Support`, `Withdraw` |
+//! | [`shareable`], [`sealing`], [`readers`] | Secrets and `ConfigMap`s that workloads refer to | `ShareKey` |
 //! | [`timings`] | this cluster's `Federation` with the annotation `hanse.dev/timings` | `SetTimings` |
 //! | [`invitations`] | `Secret`s through which the CLI asks for an invitation | `Invite` |
 //! | [`questions`] | `ConfigMap`s through which the CLI asks why and what if | nothing |
@@ -23,9 +25,11 @@
 //! Not here: status. `report` writes the status of a workload; it receives the problems of objects through
 //! [`problems`].
 
+use std::collections::BTreeSet;
+
 use hanse_core::{
     command::Attributes,
-    id::{MemberName, WorkloadKey},
+    id::{MemberName, OwnerName, WorkloadKey},
     jurisdiction::Groups,
     level::Level,
 };
@@ -56,12 +60,16 @@ mod kinds;
 mod level;
 pub(crate) mod member;
 mod memory;
+mod motions;
 mod problems;
 mod questions;
+mod readers;
 mod revocation;
 mod rights;
 mod round;
 mod same;
+mod sealing;
+mod shareable;
 mod spec;
 mod terms;
 mod timings;
@@ -69,6 +77,7 @@ mod workloads;
 
 pub use capacity::report_capacity;
 pub use problems::{Accepted, Notes, Problem, Problems};
+pub use readers::CircleReaders;
 pub use terms::{Publication, Terms, TermsSender, terms};
 pub(crate) use workloads::object_key;
 
@@ -79,6 +88,8 @@ pub struct AllProblems {
     pub workloads: Problems<WorkloadKey>,
     /// The generation of each workload that the ledger has.
     pub accepted: Accepted<WorkloadKey>,
+    /// The members that can open the Secrets of each workload.
+    pub readers: Notes<WorkloadKey, CircleReaders>,
     /// The problem of a request to change the federation's timings.
     pub timings: Problems<()>,
     /// Problems of `Member` objects: this member's own description, and requests to revoke others.
@@ -92,6 +103,8 @@ pub struct Given<'a> {
     pub first: &'a Attributes,
     /// What its users may write as a domicile besides.
     pub groups: &'a Groups,
+    /// `placement.owners` of a workload that has none.
+    pub default_owners: Option<&'a BTreeSet<OwnerName>>,
     /// The newest that this build knows.
     pub level: Level,
     /// How many bytes of memory this operator may use; 0 if that is not known.
@@ -122,14 +135,23 @@ pub async fn run(
         level: given.level,
         memory: given.memory,
     };
-    let definitions = Definitions::new(given.groups);
+    let definitions = Definitions::new(given.groups).with_owners(given.default_owners);
+    let sealing = sealing::Sealing::new(cluster, uplink);
     tokio::join!(
+        Box::pin(sealing.shareable.keep(&cluster.client, stop)),
+        stop.run_until_cancelled(Box::pin(readers::keep(
+            uplink,
+            &sealing.circles,
+            &problems.readers
+        ))),
+        Box::pin(motions::run(cluster, uplink, &local.federations, stop)),
         definitions.keep(&cluster.client, stop),
         workloads::run(
             cluster,
             uplink,
             &local.workloads,
             &definitions,
+            &sealing,
             (problems, given.membership),
             stop
         ),
@@ -140,6 +162,6 @@ pub async fn run(
         revocation::run(uplink, &local.members, &problems.members, stop),
         timings::run(cluster, uplink, &local.federations, &problems.timings, stop),
         invitations::run(cluster, uplink, stop),
-        questions::run(cluster, uplink, given.peers, &definitions, stop),
+        questions::run(cluster, uplink, given.peers, &definitions, &sealing, stop),
     );
 }

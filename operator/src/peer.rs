@@ -26,6 +26,7 @@ pub mod codec;
 pub mod connections;
 pub mod credentials;
 mod handshakes;
+pub(crate) mod lease_key;
 pub mod network;
 pub mod proto;
 pub mod reachability;

@@ -33,7 +33,8 @@
 //! own terms. An epoch lower than the last one applied is refused. An object is deleted only if the inventory names it as
 //! applied here for this workload, and only because of a committed removal or because a newer specification no longer
 //! contains it; a Namespace or a definition only if nothing of others goes with it. A placement that is only missing from
-//! the slice stays. A `Single` workload is stopped when this member's lease ends, by a timer that needs no other member.
+//! the slice stays. Only a guest whose notice has run out ends without the ledger.
+//! A `Single` workload is stopped when this member's lease ends, by a timer that needs no other member.
 
 mod admit;
 mod applier;

@@ -10,6 +10,8 @@
 //! - [`propose`]: how a command gets its outcome, and what holds when no answer arrives.
 //! - [`membership`]: carries out what [`hanse_core::quorum`] decides about who votes.
 //! - [`elections`]: when this voter stands for election.
+//! - [`witness`]: this voter's keys, mandate and roster. [`facts`], [`certify`]: facts that voters sign, and how a leader collects their
+//!   signatures. [`shunned`]: voters that are no longer heard. [`erasure`]: wipes Secret values that older entries held in clear.
 //! - [`engine`], [`runtime`]: the consensus engine's types, named once, and the runtime of its tasks.
 //! - [`network`], [`service`], [`wire`]: the calls between voters, their authorization, and their encoding.
 //! - [`log_store`], [`state_store`], [`encoding`], [`storage`]: what is on disk; only `storage` and `tail` access
@@ -25,12 +27,15 @@
 
 mod acknowledged;
 pub mod backup;
+mod certify;
 pub mod checkpoints;
 pub mod compaction;
 pub mod comparison;
 mod elections;
 pub mod encoding;
 pub mod engine;
+pub mod erasure;
+mod facts;
 pub mod fingerprints;
 pub mod leadership;
 pub mod ledger;
@@ -44,6 +49,7 @@ pub mod propose;
 mod recent;
 pub mod runtime;
 pub mod service;
+pub mod shunned;
 pub mod state_store;
 pub mod storage;
 pub mod succession;
@@ -51,6 +57,7 @@ mod tail;
 pub mod unfit;
 pub mod volume;
 pub mod wire;
+pub mod witness;
 
 #[cfg(test)]
 mod tests;

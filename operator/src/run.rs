@@ -23,7 +23,7 @@ use tracing::{info, warn};
 
 use crate::{
     cluster::{self, Answers, Elector},
-    enter::{self, SharedIdentity, enter, recover},
+    enter::{self, KeyStore, SharedIdentity, enter, recover},
     environment::Environment,
     identity::{self, KeptMembership},
     ops::{
@@ -136,6 +136,7 @@ struct Entered {
     environment: Environment,
     credentials: Arc<Credentials>,
     peers: Arc<Peers>,
+    keys: Arc<KeyStore>,
     membership: KeptMembership,
     /// What it shares with the other operators of its member.
     shared: Option<SharedIdentity>,
@@ -151,6 +152,11 @@ impl Entered {
         let shared = shared_identity(&settings, &environment);
         let (credentials, peers) =
             prove(&settings, &environment, shared.as_ref(), readiness).await?;
+        let keys = Arc::new(KeyStore::open(
+            &settings,
+            &environment,
+            credentials.clone(),
+        )?);
         let membership = enter(&settings, &environment, &credentials, &peers, readiness).await?;
         peers.follow(membership.timings);
         let membership = KeptMembership::new(&settings.data_dir, membership);
@@ -159,6 +165,7 @@ impl Entered {
             environment,
             credentials,
             peers,
+            keys,
             membership,
             shared,
         })
@@ -247,6 +254,7 @@ impl Entered {
             credentials: self.credentials.clone(),
             peers: self.peers.clone(),
             membership: self.membership.clone(),
+            keys: self.keys.clone(),
             uplink: uplink.clone(),
             stop: stop.clone(),
         }
@@ -317,6 +325,7 @@ struct Attachment {
     environment: Environment,
     credentials: Arc<Credentials>,
     peers: Arc<Peers>,
+    keys: Arc<KeyStore>,
     membership: KeptMembership,
     uplink: Uplink,
     stop: CancellationToken,
@@ -350,8 +359,14 @@ async fn publish_readiness(
 
 async fn keep_notes(member: Attachment) -> anyhow::Result<()> {
     let directory = member.settings.data_dir;
-    let storing = uplink::remember(member.uplink, directory, member.environment);
-    until(member.stop, storing).await
+    let storing = uplink::remember(member.uplink.clone(), directory, member.environment);
+    let seats = uplink::keep_seats_certified(member.uplink.clone(), member.membership);
+    let keys = member.keys.follow(&member.uplink);
+    until(
+        member.stop,
+        Box::pin(futures::future::join3(storing, seats, keys)).map(drop),
+    )
+    .await
 }
 
 /// Runs `task`, which never fails, until `stop`.

@@ -170,6 +170,10 @@ pub struct RunArguments {
     /// The other owners that may host a workload without `placement.owners`, with commas; * for any, empty for own clusters only
     #[arg(long, env = "HANSE_DEFAULT_OWNERS", default_value = "*")]
     pub default_owners: String,
+    /// How long all voters must run a newer operator before this member, as the leader, raises the federation's level. After that the
+    /// upgrade cannot be rolled back.
+    #[arg(long, env = "HANSE_RAISE_LEVEL_AFTER", value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
+    pub raise_level_after: Duration,
     /// Receives a JSON event for each failover that touches this owner's workloads
     #[arg(long, env = "HANSE_NOTIFY_URL", hide_env_values = true)]
     pub notify_url: Option<String>,

@@ -13,6 +13,8 @@
 //! - [`questions`]: what it asks, which changes nothing. [`trials`]: what it is asked to try, which changes nothing either.
 //! - [`feed`]: the newest slice, assembled from the updates that streams send.
 //! - [`proofs`]: what most voters signed, and whether this member is told the same.
+//! - [`certify`]: facts that most voters confirm. [`leader`]: whether a lease comes from the elected leader. [`seats`]: the voters'
+//!   addresses, whatever the leader says.
 //! - [`standing`]: publishes whether it is attached, and when its lease ends.
 //! - [`remember`]: stores that and the end of the lease for the next process.
 //! - [`metrics`]: the metrics of this module.
@@ -23,23 +25,29 @@
 //! leader's grant. A slice older than the newest one seen is discarded: it comes from a deposed leader.
 
 mod attach;
+mod certify;
 mod commands;
 mod feed;
 mod handle;
+mod leader;
 mod metrics;
 mod proofs;
 mod questions;
 mod refusals;
 mod remember;
+mod seats;
 mod standing;
 mod task;
 mod trials;
 
 pub use attach::{LocalVoter, UplinkSettings};
+pub use certify::Uncertified;
 pub use feed::voters_of;
+pub(crate) use handle::LOOKUPS_AT_ONCE;
 pub use handle::{AskError, OwnCapacity, Uplink, UplinkGone, UplinkStanding};
 pub use metrics::{CommandOutcome, UplinkMetrics};
 pub use proofs::Assurance;
 pub use remember::{kept_checkpoint, remember};
+pub(crate) use seats::keep_seats_certified;
 pub use task::start;
 pub use trials::AskedTrial;

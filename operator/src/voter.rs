@@ -29,6 +29,7 @@ mod heartbeats;
 mod hosts;
 mod leader;
 mod leader_state;
+mod lookups;
 mod marked;
 mod metrics;
 mod relay;

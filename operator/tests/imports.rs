@@ -26,6 +26,7 @@ const MODULES: &[&str] = &[
     "uplink",
     "voter",
     "authors",
+    "seal",
     "observe",
     "realize",
     "report",

@@ -196,6 +196,7 @@ async fn beat(up: mpsc::Sender<Up>, every: Duration) {
         let beat = Heartbeat {
             number,
             unanswered_seconds: 0,
+            challenge: 0,
         };
         if up.send(said(up::Message::Heartbeat(beat))).await.is_err() {
             return;

@@ -112,6 +112,7 @@ async fn beat(
             let beat = Some(Heartbeat {
                 number: tick / TURNS,
                 unanswered_seconds: 0,
+                challenge: 0,
             });
             let streams = streams.lock().clone().into_iter();
             let due = streams.filter(|stream| stream % TURNS == tick % TURNS);

@@ -22,6 +22,7 @@ use tracing::{error, warn};
 use crate::{
     cluster::{merging, optional},
     identity::{KeptMembership, Membership},
+    replicate::witness::OwnMember as _,
     replicate::{backup::RESTORED, ledger::Ledger, volume::Replicas},
     uplink::Uplink,
 };
@@ -102,7 +103,11 @@ pub async fn recover(
         let restored = replicas.has_restored().then_some(RESTORED);
         let seen = Seen {
             membership: &membership.now(),
-            own,
+            // The request may name a key from before or after a rotation.
+            own: request
+                .map(|it| it.with)
+                .filter(|key| uplink.ring().has(key))
+                .unwrap_or(own),
             replica: open.or(restored).or_else(|| *older.borrow()),
             offered: standing.offered,
             followed: followed(&object),

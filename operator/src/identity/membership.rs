@@ -103,6 +103,14 @@ impl Membership {
         }
     }
 
+    /// The voters as most voters last certified them.
+    pub(crate) fn certified_voters(&self) -> impl Iterator<Item = Peer> {
+        self.owners.seats.iter().map(|(key, address)| Peer {
+            address: address.clone(),
+            key: *key,
+        })
+    }
+
     /// Whether it knows of a decision how the ledger goes on that `other` does not know of.
     pub(super) fn is_ahead_of(&self, other: &Self) -> bool {
         let ledger = |of: &Self| of.succession.map(|it| it.index);

@@ -136,7 +136,7 @@ impl Round<'_> {
         self.publish(object, event).await;
     }
 
-    async fn publish(&self, object: &FederatedWorkload, event: Event) {
+    pub(super) async fn publish(&self, object: &FederatedWorkload, event: Event) {
         let reference = object.object_ref(&());
         let recorder = Cluster::new_recorder(&self.cluster.client, &self.cluster.member);
         if let Err(error) = publish_event(self.cluster, &recorder, event, reference).await {

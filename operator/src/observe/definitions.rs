@@ -4,10 +4,10 @@
 //! The definitions are watched without their schemas, which nothing here reads. A workload is read only after they are known,
 //! and read again when they change ([`super::workloads`]); what they say becomes part of what its author wants.
 
-use std::{borrow::Cow, sync::Arc, time::Duration};
+use std::{borrow::Cow, collections::BTreeSet, sync::Arc, time::Duration};
 
 use hanse_core::{
-    id::Namespace,
+    id::{Namespace, OwnerName},
     jurisdiction::Groups,
     level::Level,
     workload::{ScalePaths, SpecError, WorkloadSpec, has_custom_kind, has_parts, write_parts},
@@ -63,6 +63,7 @@ pub(super) struct Definitions {
     watched: Watched<Definition>,
     known: Arc<Mutex<Arc<ScalePaths>>>,
     groups: Arc<Groups>,
+    default_owners: Option<BTreeSet<String>>,
 }
 
 impl Definitions {
@@ -71,6 +72,14 @@ impl Definitions {
         Self {
             groups: Arc::new(groups.clone()),
             ..Self::default()
+        }
+    }
+
+    /// With these owners for a workload that names none.
+    pub(super) fn with_owners(self, owners: Option<&BTreeSet<OwnerName>>) -> Self {
+        Self {
+            default_owners: owners.map(|it| it.iter().map(ToString::to_string).collect()),
+            ..self
         }
     }
 
@@ -137,6 +146,9 @@ impl Definitions {
             write_parts(&mut spec.to_mut().manifests)?;
         }
         let mut spec = spec_of(&spec, namespace)?;
+        if spec.placement.owners.0.is_none() {
+            spec.placement.owners.0.clone_from(&self.default_owners);
+        }
         if let Some(stored) = before {
             spec.keep_installed(stored);
         }

@@ -48,6 +48,8 @@ pub(crate) fn slice(owner: &str, member: &str, index: u64) -> Slice {
             timings: Timings::default(),
             silent_voters: BTreeSet::new(),
             drilled: u64::MAX,
+            motions: Vec::new(),
+            readers_changed: 0,
         },
         members: [(member.parse().unwrap(), view)].into_iter().collect(),
         heard: OrdMap::new(),

@@ -11,6 +11,7 @@ use hanse_core::{
     inquiry::{self, Answer},
     schedule::Change,
     slice::Slice,
+    statement::Statement,
     workload::WorkloadSpec,
 };
 use hanse_crds::{FederatedWorkload, HostingPolicy, Loss, Member, Question, names};
@@ -22,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     checkup, definitions::Definitions, hosting_policy::grants_of, member::attributes_of,
-    spec::domain_of,
+    sealing::Sealing, spec::domain_of,
 };
 use crate::{
     cluster::{
@@ -33,6 +34,8 @@ use crate::{
         watching,
     },
     peer::Peers,
+    replicate::witness::OwnMember as _,
+    seal::AgeKey,
     uplink::Uplink,
 };
 
@@ -45,6 +48,7 @@ pub(super) async fn run(
     uplink: &Uplink,
     peers: &Peers,
     definitions: &Definitions,
+    sealing: &Sealing<'_>,
     stop: &CancellationToken,
 ) {
     let (maps, agenda) = (Watched::<ConfigMap>::default(), Agenda::new());
@@ -59,6 +63,7 @@ pub(super) async fn run(
             uplink,
             peers,
             definitions,
+            sealing,
             &maps,
             key
         )),
@@ -70,6 +75,7 @@ async fn round(
     uplink: &Uplink,
     peers: &Peers,
     definitions: &Definitions,
+    sealing: &Sealing<'_>,
     maps: &Watched<ConfigMap>,
     key: ObjectKey,
 ) -> Next {
@@ -87,9 +93,8 @@ async fn round(
     let known = Known {
         slice: &slice,
         definitions,
-        trial: &|key, spec| uplink.trial(key, spec),
     };
-    let answer = answer(cluster, uplink, peers, &map, &known).await;
+    let answer = answer(cluster, uplink, peers, sealing, &map, &known).await;
     match write(cluster, maps, &map, &answer).await {
         Ok(()) => Next::Done,
         Err(error) => {
@@ -103,26 +108,97 @@ async fn round(
 struct Known<'a> {
     slice: &'a Slice,
     definitions: &'a Definitions,
-    /// Makes a question to hosts.
-    trial: &'a (dyn Fn(WorkloadKey, WorkloadSpec) -> inquiry::Question + Sync),
+}
+
+/// A question whose workloads are not sealed yet.
+#[derive(Debug, PartialEq)]
+enum Unsealed {
+    ForLeader(inquiry::Question),
+    ForHosts(WorkloadKey, Box<WorkloadSpec>),
+}
+
+/// The question in `map`. The CLI encrypts a question that has workloads in it.
+fn text_of(map: &ConfigMap, uplink: &Uplink) -> Option<String> {
+    let Some(file) = map
+        .binary_data
+        .as_ref()
+        .and_then(|it| it.get(names::QUESTION_KEY))
+    else {
+        return map.data.as_ref()?.get(names::QUESTION_KEY).cloned();
+    };
+    let plain = uplink
+        .ring()
+        .keys()
+        .iter()
+        .find_map(|own| AgeKey::for_questions(own).decrypt(&file.0))?;
+    String::from_utf8(plain).ok()
+}
+
+/// The question as it may leave this cluster.
+async fn sealed(
+    question: Unsealed,
+    uplink: &Uplink,
+    sealing: &Sealing<'_>,
+    slice: &Slice,
+) -> Result<inquiry::Question, String> {
+    match question {
+        Unsealed::ForHosts(key, spec) => {
+            let stored = slice
+                .workload(&key)
+                .filter(|it| !it.removed && spec.has_secrets() && it.is_signed(&key, slice));
+            if let Some(stored) = stored {
+                let current = Statement::Current {
+                    workload: key.clone(),
+                    signature: stored.proof.signature,
+                };
+                uplink.certify(current).await.map_err(|why| {
+                    format!("cannot verify the stored workload, ask again: {why}")
+                })?;
+            }
+            let spec = sealing
+                .for_question(&key, *spec, stored.map(|it| &*it.spec))
+                .await;
+            Ok(uplink.trial(key, spec.map_err(|error| error.to_string())?))
+        }
+        Unsealed::ForLeader(mut question) => {
+            if let inquiry::Question::Simulate { changes } = &mut question
+                && uplink.is_strict()
+            {
+                for change in changes {
+                    if let Change::Put { spec, .. } = change
+                        && spec.has_secrets()
+                    {
+                        spec.withhold_values();
+                    }
+                }
+            }
+            Ok(question)
+        }
+    }
 }
 
 async fn answer(
     cluster: &Cluster,
     uplink: &Uplink,
     peers: &Peers,
+    sealing: &Sealing<'_>,
     map: &ConfigMap,
     known: &Known<'_>,
 ) -> Answer {
-    let text = map
-        .data
-        .as_ref()
-        .and_then(|data| data.get(names::QUESTION_KEY));
-    let text = text.map_or("", String::as_str);
+    let text = &text_of(map, uplink).unwrap_or_default();
     if matches!(serde_json::from_str(text), Ok(Question::Check {})) {
         return checkup::answer(&cluster.client, peers, known.slice).await;
     }
-    let question = match read(text, &cluster.member, known) {
+    let question = async {
+        sealed(
+            read(text, &cluster.member, known)?,
+            uplink,
+            sealing,
+            known.slice,
+        )
+        .await
+    };
+    let question = match question.await {
         Ok(question) => question,
         Err(reason) => return Answer::Refused { reason },
     };
@@ -135,7 +211,7 @@ async fn answer(
 }
 
 /// The question in the ledger's types.
-fn read(text: &str, member: &MemberName, known: &Known<'_>) -> Result<inquiry::Question, String> {
+fn read(text: &str, member: &MemberName, known: &Known<'_>) -> Result<Unsealed, String> {
     let question = serde_json::from_str(text)
         .map_err(|error| format!("the question is not readable: {error}"))?;
     let own = known.slice.members.get(member);
@@ -155,7 +231,7 @@ fn read(text: &str, member: &MemberName, known: &Known<'_>) -> Result<inquiry::Q
         Question::Drain {} => Ok(inquiry::Question::Drain),
         Question::Diff { workload } => {
             let (key, spec) = put(&owner, &parsed(&workload)?, known)?;
-            Ok((known.trial)(key, spec))
+            return Ok(Unsealed::ForHosts(key, spec.into()));
         }
         Question::Simulate { lose, objects } => {
             let mut changes: Vec<_> = lose.into_iter().map(loss).collect();
@@ -163,6 +239,7 @@ fn read(text: &str, member: &MemberName, known: &Known<'_>) -> Result<inquiry::Q
             Ok(inquiry::Question::Simulate { changes })
         }
     }
+    .map(Unsealed::ForLeader)
 }
 
 fn key(owner: &OwnerName, namespace: &str, name: &str) -> Result<WorkloadKey, String> {
@@ -292,9 +369,11 @@ mod tests {
         let known = Known {
             slice: &slice("acme", "acme-1", 20),
             definitions: &Definitions::default(),
-            trial: &|key, _| inquiry::Question::Explain { workload: key },
         };
-        read(&question.to_string(), &member, &known)
+        read(&question.to_string(), &member, &known).map(|it| match it {
+            Unsealed::ForLeader(question) => question,
+            Unsealed::ForHosts(workload, _) => inquiry::Question::Explain { workload },
+        })
     }
 
     #[test]

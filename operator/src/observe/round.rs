@@ -20,12 +20,14 @@ use super::{
     editable,
     memory::Memories,
     problems::{Accepted, Problem, Problems},
+    sealing::Sealing,
 };
 use crate::{
     cluster::{
         CallError, Cluster, agenda::Next, local::WatchedWorkloads, merging, optional,
         watched::ObjectKey,
     },
+    seal::SealError,
     uplink::{Uplink, UplinkGone},
 };
 
@@ -60,6 +62,7 @@ pub(super) struct Round<'a> {
     pub(super) problems: &'a Problems<WorkloadKey>,
     pub(super) accepted: &'a Accepted<WorkloadKey>,
     pub(super) memories: &'a Memories,
+    pub(super) sealing: &'a Sealing<'a>,
     pub(super) at: &'a ObjectKey,
     pub(super) key: &'a WorkloadKey,
     pub(super) federation: FederationId,
@@ -164,6 +167,24 @@ impl Round<'_> {
         self.problems.set(self.key, Some(problem));
     }
 
+    /// Shows a problem in the status of the object.
+    pub(super) fn complain(&self, reason: &'static str, message: String) {
+        self.set_problem(problem(
+            self.object.and_then(|it| it.metadata.generation),
+            reason,
+            message,
+        ));
+    }
+
+    /// Ends a round that could not seal the workload.
+    pub(super) fn unsealed(&self, error: &SealError) -> Step {
+        if *error == SealError::Unanswered {
+            return Step::Finished(Next::Retry);
+        }
+        self.complain("NotSealed", error.to_string());
+        Step::Finished(Next::After(PROPOSE_AGAIN))
+    }
+
     async fn hand_over(&self, copy: &FederatedWorkload) -> Result<Step, RoundError> {
         let (api, name) = (self.api(), self.key.name.as_str());
         // Only the answer to a write is kept with its `managedFields`.
@@ -242,6 +263,15 @@ impl Round<'_> {
         spec: WorkloadSpec,
     ) -> Result<Step, RoundError> {
         let digest = spec.digest();
+        let stored = self.owned.filter(|it| !it.removed).map(|it| &*it.spec);
+        if self.index < base.0 && spec.has_secrets() {
+            // Placeholders stand for the values of `base`.
+            return Ok(self.wait_for_newer());
+        }
+        let spec = match self.sealing.for_ledger(self.key, spec, stored).await {
+            Ok(spec) => spec,
+            Err(error) => return Ok(self.unsealed(&error)),
+        };
         if let Some(rest) = self.rest(Some(digest)) {
             return Ok(rest);
         }

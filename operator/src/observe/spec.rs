@@ -6,14 +6,14 @@ use hanse_core::{
     price::Price,
     selector::Toleration,
     workload::{
-        Adopt, Conflicts, Division, Failover, FencedBy, Mode, OnDisconnect, OnImmutable, Override,
-        PlacementRules, Rebalance, Scales, SpecError, SurgeWhen, VolumePolicy, Volumes,
-        WorkloadSpec, check_overrides,
+        Adopt, Conflicts, Division, Failover, FencedBy, HostOwners, Manifest, Mode, OnDisconnect,
+        OnImmutable, Override, PlacementRules, Rebalance, Scales, SpecError, SurgeWhen,
+        VolumePolicy, Volumes, WorkloadSpec, check_overrides,
     },
 };
 use hanse_crds::{
     FailbackRules, FailoverRules, FederatedWorkloadSpec, MemberSelector, Placement, PlacementMode,
-    Requirements, ScaledObject, UpdateRules,
+    Reference, ReferenceKind, Requirements, ScaledObject, UpdateRules,
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
@@ -40,7 +40,15 @@ pub(super) fn copied_spec(
     namespace: &Namespace,
 ) -> Result<WorkloadSpec, SpecError> {
     let rules = rules_of(&spec.placement)?;
-    let checked = WorkloadSpec::new(spec.manifests.clone(), rules, namespace)?;
+    let references = spec
+        .references
+        .iter()
+        .map(|it| Manifest::reference_to(it.kind.as_str(), &it.name));
+    let checked = WorkloadSpec::new(
+        spec.manifests.iter().cloned().chain(references).collect(),
+        rules,
+        namespace,
+    )?;
     let overrides: Vec<Override> = same::read("overrides", &spec.overrides)?;
     check_overrides(&checked.manifests, &overrides)?;
     Ok(WorkloadSpec {
@@ -101,6 +109,7 @@ fn rules_of(placement: &Placement) -> Result<PlacementRules, SpecError> {
         survive,
         spread,
         domicile,
+        owners,
     } = placement;
     Ok(PlacementRules {
         mode: mode_of(*mode),
@@ -129,13 +138,30 @@ fn rules_of(placement: &Placement) -> Result<PlacementRules, SpecError> {
         survive: survive.map(domain_of),
         spread: same::read("placement.spread", spread)?,
         domicile: domicile.clone(),
+        owners: HostOwners(owners.clone()),
     })
 }
 
 /// A specification of the ledger, in the object's types.
 pub(crate) fn object_of(spec: &WorkloadSpec) -> FederatedWorkloadSpec {
-    let manifests = spec.manifests.iter();
+    let manifests = spec
+        .manifests
+        .iter()
+        .filter(|it| it.reference_source().is_none());
+    let references = spec
+        .manifests
+        .iter()
+        .filter(|it| it.reference_source().is_some())
+        .map(|it| Reference {
+            kind: if it.kind == "Secret" {
+                ReferenceKind::Secret
+            } else {
+                ReferenceKind::ConfigMap
+            },
+            name: it.name.clone(),
+        });
     FederatedWorkloadSpec {
+        references: references.collect(),
         manifests: manifests.map(|it| it.object().into()).collect(),
         placement: written_placement(&spec.placement),
         overrides: same::write(&spec.overrides),
@@ -190,6 +216,7 @@ fn written_placement(rules: &PlacementRules) -> Placement {
         survive,
         spread,
         domicile,
+        owners,
     } = rules;
     Placement {
         mode: written_mode(*mode),
@@ -220,6 +247,7 @@ fn written_placement(rules: &PlacementRules) -> Placement {
         tolerations: tolerations.iter().map(written_toleration).collect(),
         survive: survive.map(written_domain),
         spread: same::write(spread),
+        owners: owners.0.clone(),
         domicile: domicile.clone(),
     }
 }

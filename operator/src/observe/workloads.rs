@@ -9,6 +9,7 @@ use std::{collections::BTreeSet, fmt::Debug, sync::Arc};
 use hanse_core::{
     id::{MemberName, WorkloadKey},
     slice::{OwnedWorkload, Slice},
+    workload::WorkloadSpec,
 };
 use hanse_crds::FederatedWorkload;
 use k8s_openapi::{
@@ -26,8 +27,10 @@ use super::{
     edit::{Decision, Eviction, Memory, View, Written, decide, newest},
     guest_namespaces::GuestNamespaces,
     memory::Memories,
-    problems::{Accepted, Problem, Problems},
+    problems::{Accepted, Notes, Problem, Problems},
+    readers::CircleReaders,
     round::{Round, RoundError, Step},
+    sealing::Sealing,
     spec::copied_spec,
 };
 use crate::{
@@ -43,6 +46,9 @@ use crate::{
     uplink::{Uplink, UplinkGone},
 };
 
+mod proven;
+mod renew;
+
 /// Workloads processed at once. Each waits most of the time for the API server or the ledger.
 const ROUNDS_AT_ONCE: usize = 64;
 /// Steps of one round: guard, put, follow and a conflict in between make four. A round with more is in a loop; it ends
@@ -55,6 +61,7 @@ pub(super) async fn run(
     uplink: &Uplink,
     objects: &WatchedWorkloads,
     definitions: &Definitions,
+    sealing: &Sealing<'_>,
     (problems, membership): (&AllProblems, &KeptMembership),
     stop: &CancellationToken,
 ) {
@@ -69,6 +76,8 @@ pub(super) async fn run(
         problems: &problems.workloads,
         accepted: &problems.accepted,
         memories: Memories::default(),
+        sealing,
+        readers: &problems.readers,
         authors: Authors::new(membership.clone(), uplink.clone()),
         doubted: Mutex::default(),
         guests: GuestNamespaces::default(),
@@ -90,6 +99,8 @@ pub(super) async fn run(
         working,
         observer.mark_changes(&agenda, stop),
         stop.run_until_cancelled(observer.mark_definitions(&agenda)),
+        stop.run_until_cancelled(observer.mark_shareable(&agenda)),
+        stop.run_until_cancelled(observer.mark_readers(&agenda)),
     );
 }
 
@@ -130,6 +141,8 @@ struct Observer<'a> {
     definitions: &'a Definitions,
     problems: &'a Problems<WorkloadKey>,
     accepted: &'a Accepted<WorkloadKey>,
+    sealing: &'a Sealing<'a>,
+    readers: &'a Notes<WorkloadKey, CircleReaders>,
     memories: Memories,
     authors: Authors,
     guests: GuestNamespaces,
@@ -149,7 +162,10 @@ impl Observer<'_> {
             match (&seen, &newest) {
                 (Some(seen), Some(newest)) => {
                     agenda.mark_all(newest.changed_workloads(seen).map(object_key));
-                    if newest.federation.level != seen.federation.level {
+                    let key =
+                        |slice: &Slice| slice.members.get(&self.cluster.member).map(|row| row.key);
+                    if newest.federation.level != seen.federation.level || key(newest) != key(seen)
+                    {
                         // What was refused or left out for the level before may be asked for now.
                         self.memories.forget_refused();
                         agenda.mark_all(self.objects.keys());
@@ -203,9 +219,12 @@ impl Observer<'_> {
     /// Whether a cluster of this owner signed what the leader says of a workload. Written here, it would count as the owner's: whoever edits it
     /// signs all of it.
     async fn is_genuine(&self, slice: &Slice, key: &WorkloadKey, owned: &OwnedWorkload) -> bool {
-        let author = (&owned.home, &owned.proof.issuer);
         let is_genuine = owned.is_signed(key, slice)
-            && match self.authors.know(slice, &key.owner, author).await {
+            && match self
+                .authors
+                .accept(slice, key, &owned.home, &owned.proof)
+                .await
+            {
                 Some(is_known) => is_known,
                 None => return false,
             };
@@ -279,13 +298,6 @@ impl Observer<'_> {
         }
         let decision = decide(written.as_ref(), &memory, View::of(&slice, key));
         let decision = self.guests.screen(key.namespace.as_str(), decision);
-        tracing::trace!(workload = %key, ?decision, "decided");
-        let taken_over = owned.filter(|_| decision.takes_over());
-        if let Some(owned) = taken_over
-            && !self.is_genuine(&slice, key, owned).await
-        {
-            return Ok(Step::Finished(Next::Retry));
-        }
         if let (Decision::Settled, Some(written), Some(object)) = (&decision, &written, &object) {
             // An older mark that comes back with an older specification is an edit, such as a rollback from a saved file.
             let synced = newest(written.synced, memory.synced);
@@ -298,6 +310,7 @@ impl Observer<'_> {
             problems: self.problems,
             accepted: self.accepted,
             memories: &self.memories,
+            sealing: self.sealing,
             at,
             key,
             federation: slice.federation.id,
@@ -305,6 +318,56 @@ impl Observer<'_> {
             owned,
             object: object.as_deref(),
         };
-        round.execute(decision).await
+        let synced = newest(written.as_ref().and_then(|it| it.synced), memory.synced);
+        if !self
+            .is_proven(&round, &slice, &decision, synced.map(|it| it.generation))
+            .await
+        {
+            return Ok(Step::Finished(Next::Retry));
+        }
+        match (decision, synced, written) {
+            (Decision::Settled, Some(synced), _) => {
+                match Box::pin(self.renew(&round, &slice, synced)).await? {
+                    Some(step) => {
+                        self.accepted
+                            .set(key, round.object.and_then(|it| it.metadata.generation));
+                        Ok(step)
+                    }
+                    None => round.execute(Decision::Settled).await,
+                }
+            }
+            (overrule @ Decision::Overrule { .. }, _, Some(written)) => {
+                round
+                    .execute(
+                        Box::pin(self.as_stored(&round, written))
+                            .await
+                            .unwrap_or(overrule),
+                    )
+                    .await
+            }
+            (decision, ..) => round.execute(decision).await,
+        }
+    }
+
+    /// The decision about an object that differs from the ledger only in that its values are in clear: two clusters apply one file.
+    async fn as_stored(&self, round: &Round<'_>, written: Written) -> Option<Decision> {
+        let (owned, spec) = (
+            round.owned?,
+            written.spec.ok().filter(WorkloadSpec::has_secrets)?,
+        );
+        let sealed = self
+            .sealing
+            .for_question(round.key, spec.clone(), Some(&owned.spec))
+            .await
+            .ok()?;
+        let put = Decision::Put {
+            base: owned.generation,
+            spec: spec.into(),
+        };
+        (sealed == *owned.spec).then_some(if written.guarded {
+            put
+        } else {
+            Decision::Guard
+        })
     }
 }

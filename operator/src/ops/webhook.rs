@@ -4,16 +4,16 @@
 //! signature `v1a`), and its id is the same in every try: a receiver can tell who sent it, and that it has it already. Everything else that
 //! the key signs begins with `hanse/`, so no event passes for a command.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use hanse_core::id::PrivateKey;
+use hanse_core::{id::PrivateKey, keyring::Keyring};
 use reqwest::{header::CONTENT_TYPE, redirect::Policy};
 use serde::Serialize;
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::environment::Clock;
+use crate::{environment::Clock, peer::Credentials};
 
 /// Tries per event.
 const TRIES: u32 = 3;
@@ -27,6 +27,7 @@ pub struct Webhook {
     /// It may contain a secret and is never logged.
     url: String,
     key: PrivateKey,
+    rotated: Option<Arc<Credentials>>,
     clock: Clock,
 }
 
@@ -42,8 +43,30 @@ impl Webhook {
             http: http.ok()?,
             url,
             key,
+            rotated: None,
             clock,
         })
+    }
+
+    /// Signs with the member's newest two keys, so that a receiver has time to learn of a rotation.
+    pub(crate) fn following(self, credentials: Arc<Credentials>) -> Self {
+        Self {
+            rotated: Some(credentials),
+            ..self
+        }
+    }
+
+    fn signatures(&self, id: &str, time: u64, body: &[u8]) -> String {
+        let ring = self
+            .rotated
+            .as_ref()
+            .map_or_else(|| Keyring::new(self.key.clone()), |it| it.ring());
+        ring.keys()
+            .iter()
+            .take(2)
+            .map(|key| signature(key, id, time, body))
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     /// Sends an event, at most three times.
@@ -57,7 +80,7 @@ impl Webhook {
                 .header(CONTENT_TYPE, "application/json")
                 .header("webhook-id", id)
                 .header("webhook-timestamp", time)
-                .header("webhook-signature", signature(&self.key, id, time, &body))
+                .header("webhook-signature", self.signatures(id, time, &body))
                 .body(body.clone());
             let error = match request.send().await {
                 Ok(answer) if answer.status().is_success() => return,

@@ -100,6 +100,12 @@ impl Peers {
         }
     }
 
+    /// The keys with which this member dials.
+    #[must_use]
+    pub fn credentials(&self) -> &Arc<Credentials> {
+        &self.credentials
+    }
+
     /// Channels returned from now on use the keepalive and dial timeouts of `timings`; those returned before keep
     /// theirs.
     pub fn follow(&self, timings: Timings) {

@@ -72,6 +72,10 @@ impl MemberKeys {
         }
     }
 
+    pub(super) fn has(&self, key: &PublicKey) -> bool {
+        self.0.lock().members.contains(key)
+    }
+
     /// Whether `key` is a member's, for as long as a connection of it is open.
     pub(super) fn follow(&self, key: PublicKey) -> Followed {
         let mut known = self.0.lock();

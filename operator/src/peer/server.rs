@@ -19,6 +19,7 @@ use hyper::{
     Request, Response, body::Incoming, rt::Executor, server::conn::http2, service::service_fn,
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
+use parking_lot::Mutex;
 use tokio::{
     sync::Semaphore,
     task::{JoinError, JoinSet},
@@ -33,7 +34,7 @@ use tracing::{debug, error, warn};
 use super::{
     address::{CONNECTION_WINDOW, PeerKey},
     connections::{Connections, MemberKeys, NoPlace, Place, STRANGER_LIMIT, Standing},
-    credentials::Credentials,
+    credentials::{Credentials, keys_of},
     handshakes::{Handshakes, MAX_HANDSHAKES},
     network::{BoxedStream, Listener},
     refusals::Refusals,
@@ -101,8 +102,9 @@ pub async fn serve(
     refusals: Refusals,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), rustls::Error> {
+    let mut key = credentials.public();
     let server = Arc::new(Server {
-        acceptor: TlsAcceptor::from(Arc::new(tls::server_config(credentials)?)),
+        acceptor: Mutex::new(acceptor(credentials)?),
         members,
         services: Services {
             members: services.members.prepare(),
@@ -123,6 +125,10 @@ pub async fn serve(
             Some(ended) = open.join_next() => closed_log.note_end(ended),
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
+                    if key != credentials.public() {
+                        key = credentials.public();
+                        *server.acceptor.lock() = acceptor(credentials)?;
+                    }
                     open.spawn(Arc::clone(&server).receive(stream, from));
                 }
                 Err(error) => {
@@ -138,6 +144,10 @@ pub async fn serve(
     // Dropping the set aborts the connections that are still open.
     let _ = time::timeout(SHUTDOWN_GRACE, drained).await;
     Ok(())
+}
+
+fn acceptor(credentials: &Credentials) -> Result<TlsAcceptor, rustls::Error> {
+    Ok(Arc::new(tls::server_config(credentials)?).into())
 }
 
 /// Why this operator closed a connection.
@@ -164,7 +174,7 @@ type Ended = (String, Result<(), ConnectionError>);
 
 /// What every connection shares.
 struct Server {
-    acceptor: TlsAcceptor,
+    acceptor: Mutex<TlsAcceptor>,
     members: MemberKeys,
     services: Services,
     refusals: Refusals,
@@ -189,13 +199,20 @@ impl Server {
         &self,
         stream: BoxedStream,
     ) -> Result<(PublicKey, TlsStream<BoxedStream>), ConnectionError> {
-        let stream = time::timeout(HANDSHAKE_TIMEOUT, self.acceptor.accept(stream))
+        let accepting = self.acceptor.lock().accept(stream);
+        let stream = time::timeout(HANDSHAKE_TIMEOUT, accepting)
             .await
             .map_err(|_| ConnectionError::Slow)?
             .map_err(ConnectionError::Handshake)?;
         let key = match stream.get_ref().1.peer_certificates() {
-            Some([certificate, ..]) => {
-                tls::key_of(certificate).map_err(ConnectionError::NotAPeer)?
+            Some([certificate, rest @ ..]) => {
+                let newest = tls::key_of(certificate).map_err(ConnectionError::NotAPeer)?;
+                // This replica may not know of the caller's last rotation yet.
+                let keys = keys_of(newest, rest);
+                let of_member = keys.iter().find(|key| self.members.has(key));
+                *of_member
+                    .or_else(|| keys.iter().find(|key| (self.services.is_voter)(key)))
+                    .unwrap_or(&newest)
             }
             Some([]) | None => return Err(ConnectionError::NotAPeer(NotAPeerCertificate)),
         };

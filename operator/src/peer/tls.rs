@@ -1,6 +1,6 @@
 //! Mutual TLS 1.3 in which a peer is identified by its key alone.
 //!
-//! The client accepts exactly one key. The server accepts any key, because each call is authorized separately. Names,
+//! The client accepts one key and its proven successors. The server accepts any key, because each call is authorized separately. Names,
 //! dates and issuers in certificates are not checked.
 //!
 //! The signature of the handshake is verified with the same key that was read from the certificate: the certificate is
@@ -24,7 +24,7 @@ use rustls::{
 };
 use x509_parser::{oid_registry::OID_SIG_ED25519, prelude::FromDer, prelude::X509Certificate};
 
-use super::credentials::Credentials;
+use super::credentials::{Credentials, keys_of};
 
 /// gRPC uses HTTP/2 only.
 const ALPN: &[u8] = b"h2";
@@ -66,10 +66,11 @@ impl WrongKey {
 pub fn server_config(credentials: &Credentials) -> Result<ServerConfig, rustls::Error> {
     let provider = Arc::new(ring::default_provider());
     let verifier = AnyPeer(Signatures(Arc::clone(&provider)));
+    let (chain, key) = credentials.chain();
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
         .with_client_cert_verifier(Arc::new(verifier))
-        .with_single_cert(vec![credentials.certificate()], credentials.tls_key())?;
+        .with_single_cert(chain, key)?;
     config.alpn_protocols = vec![ALPN.to_vec()];
     config.send_tls13_tickets = 0;
     Ok(config)
@@ -85,11 +86,12 @@ pub fn client_config(
         pinned,
         signatures: Signatures(Arc::clone(&provider)),
     };
+    let (chain, key) = credentials.chain();
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_client_auth_cert(vec![credentials.certificate()], credentials.tls_key())?;
+        .with_client_auth_cert(chain, key)?;
     config.alpn_protocols = vec![ALPN.to_vec()];
     config.enable_sni = false;
     config.resumption = Resumption::disabled();
@@ -152,13 +154,13 @@ impl ServerCertVerifier for PinnedPeer {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         _server_name: &ServerName<'_>,
         _ocsp_response: &[u8],
         _now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let presented = key_of(end_entity).map_err(refused)?;
-        if presented == self.pinned {
+        if keys_of(presented, intermediates).contains(&self.pinned) {
             Ok(ServerCertVerified::assertion())
         } else {
             Err(refused(WrongKey {

@@ -4,7 +4,7 @@
 use hanse_core::{
     command::Command,
     id::WorkloadKey,
-    workload::{Adopt, SERVER_SET, ScalePath},
+    workload::{Adopt, REFERENCE_ANNOTATION, SERVER_SET, ScalePath},
 };
 use hanse_crds::names;
 use kube::{
@@ -111,6 +111,10 @@ impl Round<'_> {
                     built.shared = true;
                     return;
                 }
+                owner if self.stands_for_reference(built, &found, owner.as_ref()) => {
+                    built.shared = true;
+                    return;
+                }
                 // Somebody has taken the marks off.
                 None if was_made && was_applied(&found) && !is_adopted(&found) => true,
                 None if is_namespace || self.may_adopt(built, &found).await => false,
@@ -118,6 +122,25 @@ impl Round<'_> {
             },
         };
         self.inventory.objects.insert(built.id.clone(), entry(made));
+    }
+
+    /// Whether `found` serves a reference as it is: the original in a cluster of the owner, or the copy of another workload of the tenant.
+    fn stands_for_reference(
+        &self,
+        built: &BuiltObject,
+        found: &DynamicObject,
+        owner: Option<&WorkloadKey>,
+    ) -> bool {
+        let is_copy = found.annotations().contains_key(REFERENCE_ANNOTATION);
+        built.object["metadata"]["annotations"][REFERENCE_ANNOTATION].is_string()
+            && match owner {
+                Some(other) => {
+                    is_copy
+                        && other.owner == self.key().owner
+                        && other.namespace == self.key().namespace
+                }
+                None => !is_copy && !self.verified.is_guest(),
+            }
     }
 
     /// The workload that an object belongs to. One that was taken over, and that its workload has left for good, is nobody's.

@@ -83,6 +83,8 @@ impl Case {
     pub(super) fn dereferenced(&self) -> Dereferenced<'_> {
         Dereferenced {
             is_trial: false,
+            values: None,
+            fence_key: PrivateKey::from_seed(&[1; 32]).public(),
             knows_author: self.knows_author,
             slice: &self.slice,
             key: &self.key,

@@ -32,6 +32,7 @@ use crate::{
     },
     identity::KeptMembership,
     observe::Terms,
+    seal::Circles,
     uplink::Uplink,
 };
 
@@ -53,6 +54,8 @@ pub async fn run(
         cluster: cluster.clone(),
         uplink: uplink.clone(),
         terms: terms.clone(),
+        circles: Circles::new(uplink.clone()),
+        certified_removals: Mutex::default(),
         authors: Authors::new(membership.clone(), uplink.clone()),
         objects: Objects::new(cluster.client.clone()),
         live: Live::new(cluster.client.clone(), agenda.clone(), stop.clone()),

@@ -10,6 +10,7 @@ use hanse_core::{
     health::Rules,
     id::{Generation, WorkloadKey},
     slice::{AssignedPlacement, PlacementPhase, PlacementReport, Reports, Slice},
+    state::Removal,
     workload::ManifestId,
 };
 use parking_lot::Mutex;
@@ -35,6 +36,7 @@ use crate::{
     authors::Authors,
     cluster::{CallError, Cluster, agenda::Agenda},
     observe::Terms,
+    seal::Circles,
     uplink::Uplink,
 };
 
@@ -44,6 +46,9 @@ pub(super) struct Host {
     pub(super) uplink: Uplink,
     pub(super) terms: Terms,
     pub(super) authors: Authors,
+    pub(super) circles: Circles,
+    /// The removals under way that most voters have confirmed.
+    pub(super) certified_removals: Mutex<BTreeMap<WorkloadKey, Removal>>,
     pub(super) objects: Objects,
     pub(super) live: Live,
     pub(super) waits: Waits,

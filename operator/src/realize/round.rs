@@ -10,14 +10,15 @@ use std::{
 };
 
 use hanse_core::{
-    command::{Command, Failure},
+    command::{Command, Failure, SignedCommand},
     health::{self, End, Observed, bounded},
     id::{Digest, Epoch, Generation, WorkloadKey},
     level::Level,
     mutation::{Mutation, is_on},
     slice::{AssignedPlacement, PlacementPhase, PlacementReport, Slice},
     state::{Keep, Removal},
-    workload::{Departure, ScalePath},
+    statement::Statement,
+    workload::{Departure, ScalePath, Sealed},
 };
 use tokio::time::timeout;
 use tracing::{info, warn};
@@ -32,9 +33,12 @@ use super::{
     namespace,
     object_id::ObjectId,
     remove::{Removal as Removed, Terms, remove},
-    verify::{Dereferenced, Verified, verify},
+    verify::{Dereferenced, Refusal, Verified, verify},
 };
-use crate::cluster::{CallError, agenda::Next};
+use crate::{
+    cluster::{CallError, agenda::Next},
+    seal::SealError,
+};
 
 /// How soon a confirmation is sent again while no uplink is attached, and what stops with the lease is looked at again while that is over.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
@@ -100,7 +104,12 @@ impl Host {
             Ok(verified) => verified,
             Err(refusal) => {
                 self.report_refused(key, placement, &refusal.to_string());
-                return Next::Done;
+                // A key or a certificate may come without a change of the placement.
+                let may_pass = matches!(
+                    refusal,
+                    Refusal::Sealed(SealError::NoKey) | Refusal::Unvouched { .. }
+                );
+                return if may_pass { Next::Retry } else { Next::Done };
             }
         };
         if verified.stops_with_lease() && !self.holds_lease() {
@@ -242,13 +251,25 @@ impl Host {
         key: &'a WorkloadKey,
         placement: &'a AssignedPlacement,
     ) -> Option<Dereferenced<'a>> {
-        let author = (&placement.home, &placement.proof.issuer);
+        let knows_author = self
+            .authors
+            .accept(slice, key, &placement.home, &placement.proof)
+            .await?;
+        let values = match sealed_in(&placement.proof).filter(|_| knows_author) {
+            Some(sealed) => Some(self.circles.open(key, &sealed).await),
+            None => None,
+        };
+        if values == Some(Err(SealError::Unanswered)) {
+            return None;
+        }
         Some(Dereferenced {
             is_trial: false,
             slice,
             key,
             placement,
-            knows_author: self.authors.know(slice, &key.owner, author).await?,
+            knows_author,
+            values,
+            fence_key: self.uplink.fence_key(),
             member: &self.cluster.member,
             owner: &self.cluster.owner,
             inventory: self.inventories.lock().get(key).cloned(),
@@ -346,6 +367,9 @@ impl Host {
                 warn!(workload = %key, "ignored a removal that is older than what runs");
                 return Next::Done;
             }
+            if !self.may_remove(key, removal).await {
+                return Next::Retry;
+            }
             if let Some(other) = self.removal_awaits(key, &inventory) {
                 if self.hand_over(key, inventory).await.is_err() {
                     return Next::Retry;
@@ -371,6 +395,7 @@ impl Host {
                 self.report_removal(key, removal.epoch, &pending.join("; "));
                 return Next::After(WATCH_FAILED);
             }
+            self.certified_removals.lock().remove(key);
             info!(workload = %key, "removed");
         }
         // A detached uplink sends no proposals. Each retry would add one more to its queue.
@@ -385,6 +410,31 @@ impl Host {
             Ok(_) => Next::Done,
             Err(_) => Next::Retry,
         }
+    }
+
+    /// A move that keeps the claims is the leader's to decide. A deletion, and the loss of a claim, follow from commands of the owner, so
+    /// most voters have to confirm them.
+    async fn may_remove(&self, key: &WorkloadKey, removal: Removal) -> bool {
+        if removal.keep == Keep::Volumes && !removal.deleted
+            || self.certified_removals.lock().get(key) == Some(&removal)
+        {
+            return true;
+        }
+        let statement = Statement::Removal {
+            workload: key.clone(),
+            host: self.cluster.member.clone(),
+            removal,
+        };
+        if let Err(why) = self.uplink.certify(statement).await {
+            self.report_removal(
+                key,
+                removal.epoch,
+                &format!("its objects stay until the removal is certified: {why}"),
+            );
+            return false;
+        }
+        self.certified_removals.lock().insert(key.clone(), removal);
+        true
     }
 
     fn knows_deletions(&self) -> bool {
@@ -520,4 +570,20 @@ fn stale_addresses(verified: &Verified<'_>) -> Option<String> {
         .map(ToString::to_string)
         .collect();
     (!objects.is_empty()).then(|| format!("a Service address in {} names namespace '{old}', which is '{new}' here: leave the namespace out", objects.join(", ")))
+}
+
+/// The ciphertext in a command, unverified.
+fn sealed_in(proof: &SignedCommand) -> Option<Box<Sealed>> {
+    // Searching the text is far cheaper than parsing it.
+    match proof
+        .body
+        .contains(r#""ciphertext""#)
+        .then(|| proof.read())?
+        .ok()?
+    {
+        Command::PutWorkload { spec, .. } | Command::Try { spec, .. } => {
+            spec.sealed.filter(|it| **it != Sealed::WITHHELD)
+        }
+        _ => None,
+    }
 }

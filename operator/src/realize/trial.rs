@@ -24,6 +24,7 @@ use super::{
     object_id::ObjectId,
     owned::light,
     remove::retention,
+    round::limits,
     used::users_of,
     verify::{Dereferenced, verify},
 };
@@ -66,12 +67,18 @@ impl Host {
             is_trial: true,
             ..dereferenced
         });
+        let verified = verified.map_err(|refusal| refusal.to_string())?;
+        if verified.is_guest() {
+            let hosting = self.terms.hosting.borrow().clone().unwrap_or_default();
+            limits::check(&hosting, &verified, &self.inventories.lock())
+                .map_err(|refusal| refusal.to_string())?;
+        }
         let Built {
             mut verified,
             objects,
             done,
             ..
-        } = build(verified.map_err(|refusal| refusal.to_string())?);
+        } = build(verified);
         let usable = self
             .namespaces
             .check(&self.cluster.client, verified.consent())

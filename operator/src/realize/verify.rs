@@ -8,11 +8,13 @@ use hanse_core::{
     grant::{self, Consent, Grant, Stay, consent},
     id::{Epoch, FederationId, MemberName, OwnerName, PublicKey, WorkloadKey},
     jurisdiction::allows,
+    level::Level,
     slice::{AssignedPlacement, Slice},
-    workload::{FenceImage, Manifest, Mode, Share, SpecError, WorkloadSpec},
+    workload::{FenceImage, Manifest, Mode, Share, SpecError, Values, WorkloadSpec},
 };
 
 use super::inventory::Inventory;
+use crate::seal::SealError;
 
 /// A placement with all inputs of its verification. The first of five steps.
 pub(super) struct Dereferenced<'a> {
@@ -23,6 +25,10 @@ pub(super) struct Dereferenced<'a> {
     pub(super) is_trial: bool,
     /// Whether this host has found out by itself that the author speaks for the owner.
     pub(super) knows_author: bool,
+    /// The decrypted Secret values; `None` if the workload has no ciphertext, or its author is not known.
+    pub(super) values: Option<Result<Values, SealError>>,
+    /// The key that answers fences.
+    pub(super) fence_key: PublicKey,
     /// This host.
     pub(super) member: &'a MemberName,
     /// Its owner.
@@ -161,6 +167,10 @@ pub(super) enum Refusal {
     NotGranted(#[from] grant::Refusal),
     #[error("this host is in '{0}', outside the workload's domicile")]
     OutsideDomicile(String),
+    #[error("this host's owner '{0}' is not in `placement.owners`")]
+    OwnerNotAllowed(OwnerName),
+    #[error(transparent)]
+    Sealed(#[from] SealError),
     #[error(
         "it asks for `failover.fencing: Sidecar`, and this host's operator was not told what to make fences of (--fence-image and \
          --fence-ask)"
@@ -180,7 +190,7 @@ pub(super) enum Refusal {
 
 /// Every check that a host makes by itself, independently of the plan.
 pub(super) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
-    let spec = proven_spec(&asked)?;
+    let mut spec = proven_spec(&asked)?;
     let Dereferenced {
         key,
         placement,
@@ -193,11 +203,19 @@ pub(super) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         slice,
         is_trial,
         knows_author: _,
+        values,
+        fence_key,
     } = asked;
     spec.check_as_host(&key.namespace)?;
     let consent = consent(owner, &grants, key, &spec.kinds())?;
     if !allows(&spec.placement.domicile, &attributes.jurisdiction) {
         return Err(Refusal::OutsideDomicile(attributes.jurisdiction.clone()));
+    }
+    if !spec.placement.owners.allow(&key.owner, owner) {
+        return Err(Refusal::OwnerNotAllowed(owner.clone()));
+    }
+    if let Some(values) = values {
+        spec.put_values(&values?).map_err(|_| SealError::Foreign)?;
     }
     let overridden = spec.in_member(|key| attributes.label((member, owner), key))?;
     if *owner != key.owner {
@@ -206,10 +224,13 @@ pub(super) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
     if let Some(inventory) = &mut inventory {
         check_is_newest(slice, placement, is_trial, inventory)?;
     }
-    let key_here = slice.members.get(member).map(|row| row.key);
-    let fence = match (spec.has_fences(), fence.zip(key_here)) {
+
+    let fence = match (spec.has_fences(), fence) {
         (false, _) => None,
-        (true, Some((image, key))) => Some(Fence { image, key }),
+        (true, Some(image)) => Some(Fence {
+            image,
+            key: fence_key,
+        }),
         (true, None) => return Err(Refusal::NoFence),
     };
     Ok(Verified {
@@ -272,7 +293,8 @@ fn proven_spec(asked: &Dereferenced<'_>) -> Result<WorkloadSpec, Refusal> {
             claimed: key.owner.clone(),
         });
     }
-    if row.key != placement.proof.issuer {
+    // From that level on the author may have rotated its key, and `knows_author` decides.
+    if row.key != placement.proof.issuer && slice.federation.level < Level::TRUST {
         return Err(Refusal::ForeignKey(author.clone()));
     }
     if !knows_author {

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use hanse_core::{
-    checkpoint::{Assignments, Checkpoint, Proof, SignedCheckpoint, Tree},
-    id::{MemberName, PrivateKey, Signature},
+    checkpoint::{Ancestry, Assignments, Checkpoint, Proof, SignedCheckpoint, Tree},
+    id::{MemberName, Signature},
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::machine::SharedState;
+use super::{machine::SharedState, witness::OwnMember};
 use crate::environment::blocking;
 
 /// A checkpoint that most voters signed, with the assignments that it is of.
@@ -17,6 +17,7 @@ use crate::environment::blocking;
 pub struct Proven {
     signed: SignedCheckpoint,
     tree: Tree,
+    ancestry: Ancestry,
 }
 
 impl Proven {
@@ -25,7 +26,11 @@ impl Proven {
     pub fn proof(&self, member: &MemberName) -> Option<Proof> {
         let path = self.tree.path(member)?;
         let signed = self.signed.clone();
-        Some(Proof { signed, path })
+        Some(Proof {
+            signed,
+            path,
+            ancestry: self.ancestry.clone(),
+        })
     }
 
     /// The checkpoint with its signatures.
@@ -38,15 +43,15 @@ impl Proven {
 /// The checkpoints of one replica.
 #[derive(Clone)]
 pub(super) struct Checkpoints {
-    key: PrivateKey,
+    member: Arc<dyn OwnMember>,
     assignments: Arc<Mutex<Assignments>>,
     newest: Arc<watch::Sender<Option<Arc<Proven>>>>,
 }
 
 impl Checkpoints {
-    pub(super) fn new(key: PrivateKey) -> Self {
+    pub(super) fn new(member: Arc<dyn OwnMember>) -> Self {
         Self {
-            key,
+            member,
             assignments: Arc::default(),
             newest: Arc::new(watch::Sender::new(None)),
         }
@@ -57,7 +62,11 @@ impl Checkpoints {
         let state = state.after(index)?;
         let tree = blocking(|| self.assignments.lock().of(&state));
         let checkpoint = Checkpoint::of(&state, &tree)?;
-        Some((checkpoint.sign(&self.key), tree))
+        let ring = self.member.ring();
+        Some((
+            checkpoint.sign(ring.known(|key| state.member_of(key).is_some())),
+            tree,
+        ))
     }
 
     /// This voter's signature of the same.
@@ -67,7 +76,7 @@ impl Checkpoints {
     }
 
     /// Publishes a checkpoint if most voters signed it and it is newer than the last one.
-    pub(super) fn publish(&self, signed: SignedCheckpoint, tree: Tree) {
+    pub(super) fn publish(&self, signed: SignedCheckpoint, tree: Tree, ancestry: Ancestry) {
         if signed.check(None).is_err() {
             return;
         }
@@ -75,7 +84,11 @@ impl Checkpoints {
             let last = newest.as_ref().map(|it| it.signed.checkpoint.place());
             let is_newer = last < Some(signed.checkpoint.place());
             if is_newer {
-                *newest = Some(Arc::new(Proven { signed, tree }));
+                *newest = Some(Arc::new(Proven {
+                    signed,
+                    tree,
+                    ancestry,
+                }));
             }
             is_newer
         });

@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use hanse_core::{
+    checkpoint::Ancestry,
     fingerprint::{Comparison, compare},
-    id::{Digest, NodeId, PublicKey},
+    id::{Digest, NodeId},
     level::Level,
 };
 use openraft::{RaftNetworkFactory as _, async_runtime::WatchReceiver as _};
@@ -49,18 +50,42 @@ pub async fn keep_comparing(ledger: Ledger, every: Duration) -> Result<(), Unfit
     }
 }
 
+/// Collects a checkpoint at once when the voters change: members check every certificate against the voters of their last checkpoint.
+/// Returns when the ledger is closed.
+pub async fn keep_voters_proven(ledger: Ledger) {
+    let (mut applied, mut failures) = (ledger.applied(), 0);
+    while applied.has_changed().is_ok() {
+        applied.mark_unchanged();
+        let state = ledger.state();
+        let is_proven = ledger.proven().borrow().as_ref().is_some_and(|proven| {
+            let checkpoint = &proven.signed().checkpoint;
+            state.is_strict_at(checkpoint.index)
+                && checkpoint.voters == state.voter_keys().into_values().collect()
+        });
+        if is_proven || state.level < Level::TRUST || !state.voters.contains(&ledger.node()) {
+            failures = 0;
+            let _ = applied.changed().await;
+        } else {
+            compare_once(&ledger, state.index).await;
+            sleep(Duration::from_millis(100 << failures)).await;
+            failures = (failures + 1).min(4);
+        }
+    }
+}
+
 /// Asks all other voters what they hold after the entry at `index`, and publishes the checkpoint there if most of them sign it. `None` if none
 /// answered, or too much has happened here since.
 pub(super) async fn compare_once(ledger: &Ledger, index: u64) -> Option<Comparison> {
+    let state = ledger.network().state.after(index)?;
     let own = ledger.fingerprint(index)?;
     let (mut signed, tree) = ledger.checkpoint(index)?;
     let (voters, answers) = ask_others(ledger, index).await;
-    for (key, held) in &answers {
-        if let Some(signature) = held.signature {
-            signed.add(*key, signature);
+    for (node, held) in &answers {
+        if let Some(((_, voter), signature)) = state.member_at(*node).zip(held.signature) {
+            signed.add(voter.key, signature);
         }
     }
-    ledger.publish(signed, tree);
+    ledger.publish(signed, tree, Ancestry::of(&state));
     let fingerprints = answers.iter().filter_map(|(_, held)| held.fingerprint);
     let fingerprints: Vec<Digest> = fingerprints.collect();
     let is_answered = !fingerprints.is_empty() || voters <= 1;
@@ -80,7 +105,7 @@ pub async fn all_know(ledger: &Ledger, level: Level) -> bool {
 }
 
 /// Asks all other voters what they hold after the entry at `index`. Returns how many voters there are, and who answered what.
-async fn ask_others(ledger: &Ledger, index: u64) -> (usize, Vec<(PublicKey, Held)>) {
+async fn ask_others(ledger: &Ledger, index: u64) -> (usize, Vec<(NodeId, Held)>) {
     let voters = {
         let metrics = ledger.raft().server_metrics();
         let metrics = metrics.borrow_watched();
@@ -96,7 +121,7 @@ async fn ask_others(ledger: &Ledger, index: u64) -> (usize, Vec<(PublicKey, Held
     let answers = others.map(async |(node, voter)| {
         let mut line = ledger.network().new_client(*node, voter).await;
         match line.held(index).await {
-            Ok(held) => Some((voter.public_key()?, held)),
+            Ok(held) => Some((NodeId(*node), held)),
             Err(error) => {
                 debug!(node, %error, "a voter did not say what it holds");
                 None

@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use hanse_core::{
-    election::{HEARTBEAT, Silence, TURN, place},
+    election::{HEARTBEAT, Silence, TURN, TermCeiling, place},
     id::NodeId,
 };
 use openraft::{ServerState, async_runtime::WatchReceiver as _, metrics::RaftServerMetrics};
@@ -21,18 +21,25 @@ use super::{engine::TypeConfig, machine::Raft};
 pub(super) struct Elections {
     started: Instant,
     silence: Arc<Mutex<Silence>>,
+    terms: Arc<Mutex<TermCeiling>>,
 }
 
 impl Default for Elections {
     fn default() -> Self {
         Self {
             started: Instant::now(),
+            terms: Arc::default(),
             silence: Arc::new(Mutex::new(Silence::new(Duration::ZERO))),
         }
     }
 }
 
 impl Elections {
+    /// Whether a request may take this voter from term `own` to term `asked`.
+    pub(super) fn admits(&self, own: u64, asked: u64) -> bool {
+        self.terms.lock().admits(own, asked, self.started.elapsed())
+    }
+
     /// The leader of `term` sent something that this voter followed.
     pub(super) fn heard(&self, term: u64) {
         self.silence.lock().heard(self.started.elapsed(), term);

@@ -7,17 +7,19 @@ use std::{
 };
 
 use hanse_core::{
-    checkpoint::{SignedCheckpoint, Tree},
+    certificate::Voters,
+    checkpoint::{Ancestry, SignedCheckpoint, Tree},
     id::{Digest, FederationId, NodeId, PrivateKey, PublicKey},
     level::Level,
     state::State,
+    statement::Mandate,
 };
 use openraft::{
     async_runtime::WatchReceiver as _,
     errors::{InitializeError, RaftError},
 };
 use tokio::{
-    sync::watch,
+    sync::{Mutex, watch},
     time::{Instant, timeout},
 };
 use tokio_util::sync::CancellationToken;
@@ -37,6 +39,7 @@ use super::{
     service::{CallerKey, KnownVoters, RaftService},
     state_store::StateStore,
     unfit::Unfit,
+    witness::{OwnMember, Witness},
 };
 use crate::{
     environment::{Clock, Directory},
@@ -86,6 +89,8 @@ struct Shared {
     snapshots: StateStore,
     /// Cancelled when one of the ledger's own tasks has panicked.
     panicked: CancellationToken,
+    reconfiguring: Mutex<()>,
+    mandate: Mutex<Option<(Voters, Arc<Mandate>)>>,
     elections: Elections,
     clock: Clock,
     applied: watch::Receiver<u64>,
@@ -96,6 +101,17 @@ impl Ledger {
     /// Opens the ledger in `settings.directory`, creating an empty one for a new node. An empty one does nothing until it is
     /// [`found`](Self::found)ed or a leader sends it entries.
     pub async fn open(
+        settings: Settings,
+        dialer: Arc<dyn Dialer>,
+        clock: Clock,
+    ) -> Result<Self, LedgerError> {
+        let member = Arc::new(settings.key.clone());
+        Self::open_for(member, settings, dialer, clock).await
+    }
+
+    /// [`open`](Self::open) for a member that rotates its key and believes voters already.
+    pub async fn open_for(
+        member: Arc<dyn OwnMember>,
         settings: Settings,
         dialer: Arc<dyn Dialer>,
         clock: Clock,
@@ -128,6 +144,12 @@ impl Ledger {
             state: state.clone(),
             dialer,
             acknowledged: Acknowledged::default(),
+            witness: Arc::new(Witness::new(
+                federation,
+                node,
+                member.clone(),
+                Some(log.clone()),
+            )),
         };
         let config = Arc::new(engine::config().map_err(LedgerError::Configure)?);
         let raft = Raft::new(node.0, config, network.clone(), log.clone(), machine)
@@ -136,7 +158,9 @@ impl Ledger {
         let ledger = Self {
             shared: Arc::new(Shared {
                 leadership: leadership::watch(&raft),
-                checkpoints: Checkpoints::new(settings.key.clone()),
+                checkpoints: Checkpoints::new(member),
+                reconfiguring: Mutex::default(),
+                mandate: Mutex::default(),
                 settings,
                 raft,
                 state,
@@ -262,6 +286,7 @@ impl Ledger {
             raft: self.raft().clone(),
             state: self.shared.state.clone(),
             known: self.shared.settings.known_voters.clone(),
+            witness: self.shared.network.witness.clone(),
             elections: self.shared.elections.clone(),
             fingerprints: self.shared.fingerprints.clone(),
             checkpoints: self.shared.checkpoints.clone(),
@@ -346,14 +371,28 @@ impl Ledger {
     }
 
     /// Takes over a checkpoint with the signatures of others.
-    pub(super) fn publish(&self, signed: SignedCheckpoint, tree: Tree) {
-        self.shared.checkpoints.publish(signed, tree);
+    pub(super) fn publish(&self, signed: SignedCheckpoint, tree: Tree, ancestry: Ancestry) {
+        self.shared.checkpoints.publish(signed, tree, ancestry);
     }
 
     /// The newest checkpoint that most voters signed, as far as this one knows.
     #[must_use]
     pub fn proven(&self) -> watch::Receiver<Option<Arc<Proven>>> {
         self.shared.checkpoints.newest()
+    }
+
+    /// Held while the voters or the level change: the level decides whether a change of the voters needs a handover.
+    pub(crate) fn reconfiguring(&self) -> &Mutex<()> {
+        &self.shared.reconfiguring
+    }
+
+    /// The last mandate that was complete, with the voters of that time.
+    pub(super) fn last_mandate(&self) -> &Mutex<Option<(Voters, Arc<Mandate>)>> {
+        &self.shared.mandate
+    }
+
+    pub(super) fn stores(&self) -> (&LogStore, &StateStore) {
+        (&self.shared.log, &self.shared.snapshots)
     }
 
     /// The lines to the other voters.

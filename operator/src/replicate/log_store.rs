@@ -49,6 +49,7 @@ const MARKS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("marks");
 const VOTE: &str = "vote";
 const COMMITTED: &str = "committed";
 const PURGED: &str = "purged";
+const ERASED: &str = "erased";
 /// The key of the tail's round.
 const TAIL: &str = "tail";
 
@@ -92,6 +93,27 @@ impl LogStore {
             return Ok(());
         }
         self.write(|_, _| Ok(()))
+    }
+
+    /// The index up to which [`wipe`](Self::wipe) has left nothing.
+    pub(super) fn erased_up_to(&self) -> Option<u64> {
+        self.mark(ERASED, |bytes| {
+            Ok(bytes.try_into().map_or(0, u64::from_be_bytes))
+        })
+        .ok()?
+    }
+
+    /// Overwrites the remains of the entries up to `index`, which were purged.
+    pub(super) fn wipe(&self, index: u64) -> Result<(), io::Error> {
+        self.shared.store.wipe()?;
+        blocking(|| self.shared.tail.lock().as_ref().ok_or_else(closed)?.wipe())?;
+        self.shared.store.commit(|transaction| {
+            let mut marks = transaction.open_table(MARKS).map_err(failed)?;
+            marks
+                .insert(ERASED, &index.to_be_bytes()[..])
+                .map(drop)
+                .map_err(failed)
+        })
     }
 
     /// Closes the files. Every later call fails.

@@ -38,10 +38,29 @@ const RECENT_BYTES: u64 = 2 * 1024 * 1024;
 pub struct SharedState(Arc<RwLock<VecDeque<Version>>>);
 
 #[derive(Debug, Clone, Default)]
-struct Version {
-    state: Arc<State>,
+pub(super) struct Version {
+    pub(super) state: Arc<State>,
+    meta: Arc<SnapshotMeta>,
     /// The bytes of all commands that were applied until then, since the machine was opened.
     bytes: u64,
+}
+
+impl Version {
+    /// This version as a snapshot.
+    pub(super) fn snapshot(&self) -> Option<Snapshot> {
+        Some(Snapshot {
+            meta: SnapshotMeta::clone(&self.meta),
+            snapshot: self.state.encode().ok()?.into(),
+        })
+    }
+
+    /// The index of the entry that set the voters and learners.
+    pub(super) fn configured_at(&self) -> u64 {
+        self.meta
+            .last_membership
+            .log_id()
+            .map_or(0, |it| it.index())
+    }
 }
 
 impl SharedState {
@@ -56,26 +75,34 @@ impl SharedState {
         self.newest().bytes
     }
 
-    fn newest(&self) -> Version {
+    pub(super) fn newest(&self) -> Version {
         self.0.read().back().cloned().unwrap_or_default()
     }
 
     /// The state after the entry at `index`; `None` if it is not among the last versions.
     pub(super) fn after(&self, index: u64) -> Option<Arc<State>> {
+        Some(self.version(index)?.state)
+    }
+
+    pub(super) fn version(&self, index: u64) -> Option<Version> {
         let versions = self.0.read();
         let mut versions = versions.iter().rev();
         let found = versions.find(|version| version.state.index == index)?;
-        Some(found.state.clone())
+        Some(found.clone())
     }
 
     /// Publishes the state after a command of so many bytes.
-    fn publish(&self, state: &State, command: usize) {
+    fn publish(&self, state: &State, meta: SnapshotMeta, command: usize) {
         let bytes = self.bytes_applied() + command as u64;
         let state = Arc::new(state.clone());
         // The oldest versions may be the last copies of much: they are dropped after the lock is free.
         let oldest: Vec<_> = {
             let mut versions = self.0.write();
-            versions.push_back(Version { state, bytes });
+            versions.push_back(Version {
+                state,
+                meta: meta.into(),
+                bytes,
+            });
             let surplus = versions.len().saturating_sub(RECENT);
             let large = versions.partition_point(|it| bytes - it.bytes > RECENT_BYTES);
             versions.drain(..surplus.max(large)).collect()
@@ -148,8 +175,15 @@ impl Machine {
         Ok(last.unwrap_or_default())
     }
 
+    fn meta(&self) -> SnapshotMeta {
+        SnapshotMeta {
+            last_log_id: self.last,
+            last_membership: self.membership.clone(),
+        }
+    }
+
     fn replace(&mut self, meta: &SnapshotMeta, state: State) {
-        self.shared.publish(&state, 0);
+        self.shared.publish(&state, meta.clone(), 0);
         self.applied.send_replace(state.index);
         self.state = state;
         self.last = meta.last_log_id;
@@ -184,7 +218,7 @@ impl Machine {
                 self.state.apply(id, Fact::Membership(&configurations))
             }
         };
-        self.shared.publish(&self.state, bytes);
+        self.shared.publish(&self.state, self.meta(), bytes);
         Ok(outcome)
     }
 }
@@ -215,10 +249,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
         SnapshotTaker {
-            meta: SnapshotMeta {
-                last_log_id: self.last,
-                last_membership: self.membership.clone(),
-            },
+            meta: self.meta(),
             state: self.state.clone(),
             store: self.store.clone(),
         }
@@ -271,7 +302,7 @@ mod tests {
         let mut state = State::default();
         let mut publish = |command| {
             state.index += 1;
-            shared.publish(&state, command);
+            shared.publish(&state, SnapshotMeta::default(), command);
             (1..=state.index).find(|index| shared.after(*index).is_some())
         };
         let small: Vec<_> = (0..70).map(|_| publish(1)).collect();

@@ -11,6 +11,7 @@ use std::{
 
 use hanse_core::{
     id::NodeId,
+    level::Level,
     quorum::{self, Quorum, Step},
 };
 use openraft::{ChangeMembers, RaftMetrics, async_runtime::WatchReceiver as _};
@@ -120,6 +121,8 @@ async fn take_step(
         // A leader stopped during a joint change: finish it first.
         return change(ledger, ChangeMembers::AddVoterIds([].into())).await;
     }
+    // A learner may believe newer voters or keys than the voters that elected this leader.
+    ledger.mandate(metrics.current_term).await;
     let silent = ledger.silent_voters(patience.silent_voter);
     let mut quorum = quorum_of(&metrics, silent);
     quorum.given_up = missing.give_up(ledger, &quorum, patience, Instant::now());
@@ -140,6 +143,20 @@ async fn take_step(
             change(ledger, ChangeMembers::RemoveNodes(nodes)).await
         }
         Step::ReplaceVoters(nodes) => {
+            let _reconfiguring = ledger.reconfiguring().lock().await;
+            // An entry on its way may raise the level.
+            let last = ledger.raft().metrics().borrow_watched().last_log_index;
+            let _ = ledger
+                .applied()
+                .wait_for(|it| Some(*it) >= last)
+                .await
+                .map(drop);
+            if ledger.state().level >= Level::TRUST {
+                ledger
+                    .hand_over(&nodes)
+                    .await
+                    .map_err(StepError::ChangeVoters)?;
+            }
             let nodes = nodes.into_iter().map(|node| node.0).collect();
             change(ledger, ChangeMembers::ReplaceAllVoters(nodes)).await
         }

@@ -3,7 +3,14 @@
 //! Every failure of a peer is reported to the engine as *unreachable*. The engine then waits before it retries: without
 //! the wait, a peer that rejects the calls would be called in a tight loop.
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::{
@@ -12,11 +19,14 @@ use futures::{
     stream::{self, BoxStream},
 };
 use hanse_core::{
+    certificate::{Attestation, Certificate},
+    election::MAX_TERM_STEP,
     id::{Digest, FederationId, NodeId, PublicKey, Signature},
     level::Level,
+    statement::Mandate,
 };
 use openraft::{
-    RPCTypes, RaftNetworkFactory, RaftNetworkV2,
+    EntryPayload, RPCTypes, RaftNetworkFactory, RaftNetworkV2,
     errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::RPCOption,
     raft::{
@@ -33,12 +43,14 @@ use super::{
     fingerprints::{ANSWERS_WITHIN, VERSION},
     machine::SharedState,
     wire::{self, WireError},
+    witness::Witness,
 };
 use crate::peer::proto::raft::{
-    AppendRequest, AppendResponse, FingerprintRequest, FingerprintResponse, SnapshotPart, Target,
-    raft_client::RaftClient, snapshot_part::Part,
+    AppendRequest, AppendResponse, FingerprintRequest, FingerprintResponse, SnapshotHeader,
+    SnapshotPart, Target, raft_client::RaftClient, snapshot_part::Part,
 };
 
+pub(super) mod attest;
 mod pipeline;
 
 /// What the engine is told of the messages of a stream.
@@ -65,20 +77,24 @@ pub struct Network {
     pub(super) state: SharedState,
     pub(super) dialer: Arc<dyn Dialer>,
     pub(super) acknowledged: Acknowledged,
+    pub(super) witness: Arc<Witness>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Line;
 
     async fn new_client(&mut self, target: u64, node: &VoterNode) -> Line {
+        self.line(NodeId(target), node.clone())
+    }
+}
+
+impl Network {
+    fn line(&self, to: NodeId, node: VoterNode) -> Line {
         Line {
-            federation: self.federation,
-            from: self.from,
-            to: NodeId(target),
-            node: node.clone(),
-            state: self.state.clone(),
-            dialer: self.dialer.clone(),
-            acknowledged: self.acknowledged.clone(),
+            network: self.clone(),
+            to,
+            node,
+            followed_in: AtomicU64::new(0),
             client: None,
         }
     }
@@ -97,21 +113,19 @@ pub(super) struct Held {
 
 /// Calls one node.
 pub struct Line {
-    federation: FederationId,
-    from: NodeId,
+    network: Network,
     to: NodeId,
     node: VoterNode,
-    state: SharedState,
-    dialer: Arc<dyn Dialer>,
-    acknowledged: Acknowledged,
-    /// With its address.
-    client: Option<(String, RaftClient<Channel>)>,
+    /// The last term in which the node has accepted this voter's mandate.
+    followed_in: AtomicU64,
+    /// With its address and key.
+    client: Option<(String, PublicKey, RaftClient<Channel>)>,
 }
 
 impl Line {
     fn target(&self) -> Target {
         Target {
-            federation: self.federation.0.to_vec(),
+            federation: self.network.federation.0.to_vec(),
             node: self.to.0,
         }
     }
@@ -121,20 +135,65 @@ impl Line {
             let to = self.to;
             Unreachable::from_string(format!("the {what} of node {to} is not known"))
         };
+        if self
+            .network
+            .witness
+            .shunned
+            .has(&self.network.state.latest(), self.to)
+        {
+            return Err(Unreachable::from_string("the voter is shunned"));
+        }
+        let key = self.key().ok_or_else(|| unknown("key"))?;
         let address = self.address().ok_or_else(|| unknown("address"))?;
-        if let Some((_, client)) = self.client.as_ref().filter(|(at, _)| *at == address) {
+        if let Some((.., client)) = self
+            .client
+            .as_ref()
+            .filter(|(at, pinned, _)| *at == address && *pinned == key)
+        {
             return Ok(client.clone());
         }
-        let key = self.node.public_key().ok_or_else(|| unknown("key"))?;
-        let client = RaftClient::new(self.dialer.channel(&address, key))
+
+        let client = RaftClient::new(self.network.dialer.channel(&address, key))
             .max_decoding_message_size(MAX_MESSAGE_BYTES);
-        self.client = Some((address, client.clone()));
+        self.client = Some((address, key, client.clone()));
         Ok(client)
+    }
+
+    /// The node's current key. Raft's membership keeps the key with which it began.
+    fn key(&self) -> Option<PublicKey> {
+        let state = self.network.state.latest();
+        state
+            .member_at(self.to)
+            .map(|(_, row)| row.key)
+            .or_else(|| self.node.public_key())
+    }
+
+    /// `mandate` with the handovers that lead to its voters, as JSON.
+    fn presented(&self, mut mandate: Mandate) -> Vec<u8> {
+        mandate.certificate.handovers =
+            self.network.witness.handovers(&self.network.state.latest());
+        wire::json(&mandate)
+    }
+
+    /// The vote that the node answers to a request of `term`. It proves no election, and raises the term by one step at most.
+    fn tamed(&self, vote: Vote, term: u64) -> Result<Vote, WireError> {
+        let state = self.network.state.latest();
+        if vote.leader_id.term > term
+            && state
+                .member_at(self.to)
+                .is_some_and(|(_, row)| row.lease.is_revoked())
+        {
+            return Err(WireError::OutOfRange("term of a revoked voter"));
+        }
+        Ok(Vote::new(
+            vote.leader_id.term.min(term + MAX_TERM_STEP),
+            vote.leader_id.node_id,
+        ))
     }
 
     /// The address in the state, if it has one: Raft's membership keeps the one with which the voter began.
     fn address(&self) -> Option<String> {
-        let state = self.state.latest();
+        let state = self.network.state.latest();
         let member = state.member_at(self.to);
         let seat = member.and_then(|(_, member)| member.seat.as_ref());
         let told = seat.map(|seat| &seat.address);
@@ -148,7 +207,7 @@ impl Line {
         let mut client = self.client().map_err(unreachable)?;
         let mut request = Request::new(FingerprintRequest {
             target: Some(self.target()),
-            from: self.from.0,
+            from: self.network.from.0,
             index,
             version: VERSION.to_owned(),
         });
@@ -183,7 +242,7 @@ impl Line {
     }
 
     fn late(&self, action: RPCTypes, timeout: Duration) -> RPCError<TypeConfig> {
-        let (id, target) = (self.from.0, self.to.0);
+        let (id, target) = (self.network.from.0, self.to.0);
         let late = Timeout {
             action,
             id,
@@ -194,8 +253,21 @@ impl Line {
     }
 
     fn append_request(&self, rpc: &AppendEntriesRequest<TypeConfig>) -> AppendRequest {
-        let acknowledged = self.acknowledged.by(self.to, rpc.vote.leader_id.term);
-        wire::write_append(self.target(), rpc, acknowledged)
+        let acknowledged = self
+            .network
+            .acknowledged
+            .by(self.to, rpc.vote.leader_id.term);
+        let mut request = wire::write_append(self.target(), rpc, acknowledged);
+        let term = rpc.vote.leader_id.term;
+        if self.followed_in.load(Relaxed) != term
+            || rpc
+                .entries
+                .iter()
+                .any(|it| matches!(it.payload, EntryPayload::Membership(_)))
+        {
+            request.mandate = self.presented(self.network.witness.votes(term));
+        }
+        request
     }
 
     /// Reads the answer to `sent`, and remembers what the other voter has said that it has.
@@ -207,13 +279,26 @@ impl Line {
         let answer = wire::read_append_response(answer, sent.previous, sent.last)?;
         match &answer {
             AppendEntriesResponse::Success => {
-                self.acknowledged.note(self.to, sent.term, sent.last);
+                self.network
+                    .acknowledged
+                    .note(self.to, sent.term, sent.last);
             }
             AppendEntriesResponse::PartialSuccess(entry) => {
-                self.acknowledged.note(self.to, sent.term, *entry);
+                self.network.acknowledged.note(self.to, sent.term, *entry);
             }
-            AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => {}
+            AppendEntriesResponse::Conflict => {}
+            AppendEntriesResponse::HigherVote(vote) => {
+                let vote = self.tamed(*vote, sent.term)?;
+                // The engine asserts this.
+                let is_higher = vote > Vote::new_committed(sent.term, self.network.from.0);
+                return if is_higher {
+                    Ok(AppendEntriesResponse::HigherVote(vote))
+                } else {
+                    Err(WireError::OutOfRange("higher vote"))
+                };
+            }
         }
+        self.followed_in.store(sent.term, Relaxed);
         Ok(answer)
     }
 }
@@ -260,11 +345,30 @@ impl RaftNetworkV2<TypeConfig> for Line {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let mut client = self.client()?;
-        let request = wire::write_vote_request(self.target(), &rpc);
-        let response = self
+        let (witness, term) = (&self.network.witness, rpc.vote.leader_id.term);
+        let mut request = wire::write_vote_request(self.target(), &rpc);
+        let mandate = witness.votes(term);
+        let message = mandate.message(&self.network.federation);
+        request.mandate = self.presented(mandate);
+        let answer = self
             .ask(RPCTypes::Vote, option.soft_ttl(), client.vote(request))
             .await?;
-        Ok(wire::read_vote_response(response)?)
+        let signed = serde_json::from_slice::<Attestation>(&answer.attestation).ok();
+        match signed.filter(|it| {
+            self.key()
+                .is_some_and(|key| it.signers(&message).contains(&key))
+        }) {
+            Some(vote) => witness.add_vote(term, vote),
+            None if answer.granted && self.network.state.latest().level >= Level::TRUST => {
+                return Err(WireError::Missing("signature").into());
+            }
+            None => {}
+        }
+        let response = wire::read_vote_response(&answer)?;
+        Ok(VoteResponse {
+            vote: self.tamed(response.vote, term)?,
+            ..response
+        })
     }
 
     async fn pre_vote(
@@ -273,11 +377,18 @@ impl RaftNetworkV2<TypeConfig> for Line {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let mut client = self.client()?;
-        let request = wire::write_vote_request(self.target(), &rpc);
-        let response = self
+        let term = rpc.vote.leader_id.term;
+        let mut request = wire::write_vote_request(self.target(), &rpc);
+        let key = self.network.witness.member.ring().newest().public();
+        request.mandate = self.presented(Mandate::new(term, self.network.from, key));
+        let answer = self
             .ask(RPCTypes::Vote, option.soft_ttl(), client.pre_vote(request))
             .await?;
-        Ok(wire::read_vote_response(response)?)
+        let response = wire::read_vote_response(&answer)?;
+        Ok(VoteResponse {
+            vote: self.tamed(response.vote, term)?,
+            ..response
+        })
     }
 
     async fn full_snapshot(
@@ -288,7 +399,33 @@ impl RaftNetworkV2<TypeConfig> for Line {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let mut client = self.client()?;
-        let parts = parts(self.target(), &vote, snapshot);
+        let term = vote.leader_id.term;
+        let (snapshot, certificate) = if self.network.state.latest().level >= Level::TRUST {
+            // All voters would hash their states for each attempt to reach a dead node.
+            let probe = AppendEntriesRequest {
+                vote,
+                prev_log_id: None,
+                entries: Vec::new(),
+                leader_commit: None,
+            };
+            if let AppendEntriesResponse::HigherVote(higher) = self
+                .append_entries(probe, RPCOption::new(ANSWERS_WITHIN))
+                .await?
+            {
+                return Ok(SnapshotResponse::new(higher));
+            }
+            let certified = self.network.certified_snapshot().await;
+            certified
+                .ok_or_else(|| Unreachable::from_string("too few voters signed the snapshot"))?
+        } else {
+            (snapshot, Certificate::default())
+        };
+        let header = SnapshotHeader {
+            mandate: self.presented(self.network.witness.votes(term)),
+            certificate: wire::json(&certificate),
+            ..wire::write_snapshot_header(Some(self.target()), Some(&vote), &snapshot.meta)
+        };
+        let parts = parts(header, snapshot.snapshot);
         let call = client.install_snapshot(stream::iter(parts));
         // The engine's time limit is for the whole snapshot, and nothing else waits for this call.
         let sent = self.ask(RPCTypes::InstallSnapshot, option.hard_ttl(), call);
@@ -296,7 +433,14 @@ impl RaftNetworkV2<TypeConfig> for Line {
             response = sent => response?,
             closed = cancel => return Err(closed.into()),
         };
-        Ok(wire::read_snapshot_response(response).map_err(RPCError::from)?)
+        let theirs = wire::read_snapshot_response(response)
+            .and_then(|it| self.tamed(it.vote, term))
+            .map_err(RPCError::from)?;
+        Ok(SnapshotResponse::new(if theirs > vote {
+            theirs
+        } else {
+            vote
+        }))
     }
 
     async fn transfer_leader(
@@ -318,12 +462,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
 }
 
 /// The header, then the bytes in order.
-fn parts(target: Target, vote: &Vote, snapshot: Snapshot) -> Vec<SnapshotPart> {
-    let Snapshot {
-        meta,
-        snapshot: mut rest,
-    } = snapshot;
-    let header = wire::write_snapshot_header(Some(target), Some(vote), &meta);
+fn parts(header: SnapshotHeader, mut rest: Bytes) -> Vec<SnapshotPart> {
     let mut parts = vec![Part::Header(header)];
     while !rest.is_empty() {
         let data = rest.split_to(rest.len().min(PART_BYTES));

@@ -21,7 +21,7 @@ pub fn seed_engines_of_this_thread(seed: u64) {
 }
 
 /// A generator of this thread, seeded if the thread is.
-pub(super) fn generator() -> SmallRng {
+pub(crate) fn generator() -> SmallRng {
     let Some(seed) = SEED.get() else {
         return SmallRng::from_rng(&mut rand::rng());
     };

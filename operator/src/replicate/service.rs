@@ -24,6 +24,7 @@ use super::{
     network::MAX_MESSAGE_BYTES,
     unfit::Unfit,
     wire::{self, WireError},
+    witness::Witness,
 };
 use crate::{
     environment::blocking,
@@ -33,6 +34,9 @@ use crate::{
         snapshot_part::Part,
     },
 };
+
+mod attest;
+mod guard;
 
 /// The largest snapshot accepted: a state of 100,000 workloads of 5 KiB each.
 const MAX_SNAPSHOT_BYTES: usize = 512 * 1024 * 1024;
@@ -64,6 +68,7 @@ pub struct RaftService {
     /// The newest level that this build knows.
     pub(super) level: Level,
     pub(super) known: KnownVoters,
+    pub(super) witness: Arc<Witness>,
     pub(super) elections: Elections,
     pub(super) fingerprints: Fingerprints,
     pub(super) checkpoints: Checkpoints,
@@ -127,17 +132,20 @@ impl RaftService {
             .member_of(key)
             .is_some_and(|(_, member)| matches!(member.lease, Lease::Revoked { .. }));
         let seated = state.member_at(speaker).map(|(_, member)| member.key);
-        if revoked {
+        if revoked || self.witness.shunned.has(&state, speaker) {
             return false;
         }
-        let voting = || {
-            let metrics = self.raft.server_metrics();
-            let metrics = metrics.borrow_watched();
-            let node = metrics.membership_config.get_node(&speaker.0)?;
-            node.public_key()
-        };
-        match seated.or_else(voting) {
-            Some(expected) => expected == *key,
+        let metrics = self.raft.server_metrics();
+        let configured = metrics
+            .borrow_watched()
+            .membership_config
+            .get_node(&speaker.0)
+            .cloned();
+        // Every member can get a seat. From `Level::TRUST` on the guard finds out by the handovers whether the seat votes.
+        let is_node =
+            configured.is_some() || state.voters.contains(&speaker) || state.level >= Level::TRUST;
+        match seated.or_else(|| configured?.public_key()) {
+            Some(expected) => expected == *key && (is_node || (self.known.0)(key)),
             None => (self.known.0)(key),
         }
     }
@@ -146,13 +154,17 @@ impl RaftService {
     async fn take(
         &self,
         extensions: &Extensions,
-        message: proto::AppendRequest,
+        mut message: proto::AppendRequest,
     ) -> Result<proto::AppendResponse, Status> {
         let speaker = node_of(message.vote.as_ref());
         self.admit(extensions, message.target.as_ref(), speaker)?;
         let acknowledged = wire::read_log_id_option(message.acknowledged)?;
-        let rpc = wire::read_append(message)?;
-        self.remembers(&rpc.vote, acknowledged).await?;
+        let mandate = std::mem::take(&mut message.mandate);
+        let mut rpc = wire::read_append(message)?;
+        if self.check_leader(&rpc.vote, &mandate).await? {
+            self.check_entries(&mut rpc, &mandate).await?;
+            self.remembers(&rpc.vote, acknowledged).await?;
+        }
         let term = rpc.vote.leader_id.term;
         let response = self.raft.append_entries(rpc).await.map_err(stopped)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
@@ -293,11 +305,45 @@ impl RaftApi for RaftService {
         let speaker = node_of(message.vote.as_ref());
         self.admit(&extensions, message.target.as_ref(), speaker)?;
         let rpc = wire::read_vote_request(&message)?;
-        let response = self.raft.vote(rpc).await.map_err(stopped)?;
-        if response.vote_granted {
+        let mandate = self.check_candidate(&rpc.vote, &message.mandate).await?;
+        let mut response = wire::write_vote_response(&self.raft.vote(rpc).await.map_err(stopped)?);
+        if response.granted {
             self.elections.begin();
+            if let Some(mandate) = mandate {
+                response.attestation =
+                    wire::json(&self.witness.sign(&mandate.message(&self.federation)));
+            }
         }
-        Ok(Response::new(wire::write_vote_response(&response)))
+        Ok(Response::new(response))
+    }
+
+    async fn attest(
+        &self,
+        request: Request<proto::AttestRequest>,
+    ) -> Result<Response<proto::AttestResponse>, Status> {
+        let (_, extensions, message) = request.into_parts();
+        self.admit(&extensions, message.target.as_ref(), Some(message.from))?;
+        let attestation = wire::json(&self.sign_fact(&message).await?);
+        Ok(Response::new(proto::AttestResponse { attestation }))
+    }
+
+    async fn petition(
+        &self,
+        request: Request<proto::PetitionRequest>,
+    ) -> Result<Response<proto::PetitionResponse>, Status> {
+        let (key, state) = ((self.caller)(request.extensions())?, self.state.latest());
+        let member = state
+            .member_of(&key)
+            .filter(|(_, row)| !row.lease.is_revoked());
+        let (_, member) =
+            member.ok_or_else(|| Status::permission_denied("only members may petition"))?;
+        let owner = request
+            .get_ref()
+            .owner
+            .parse()
+            .map_err(|_| Status::invalid_argument("no name of an owner"))?;
+        self.witness.shunned.petition(&state, &member.owner, owner);
+        Ok(Response::new(proto::PetitionResponse {}))
     }
 
     async fn pre_vote(
@@ -308,6 +354,7 @@ impl RaftApi for RaftService {
         let speaker = node_of(message.vote.as_ref());
         self.admit(&extensions, message.target.as_ref(), speaker)?;
         let rpc = wire::read_vote_request(&message)?;
+        self.check_candidate(&rpc.vote, &message.mandate).await?;
         let response = self.raft.pre_vote(rpc).await.map_err(stopped)?;
         Ok(Response::new(wire::write_vote_response(&response)))
     }
@@ -329,8 +376,9 @@ impl RaftApi for RaftService {
         let speaker = node_of(header.vote.as_ref());
         self.admit(&extensions, header.target.as_ref(), speaker)?;
         let vote = wire::read_vote(header.vote)?;
-        let meta = wire::read_snapshot_meta(header)?;
+        let meta = wire::read_snapshot_meta(header.clone())?;
         self.check_position(&vote, meta.last_log_id).await?;
+        self.check_leader(&vote, &header.mandate).await?;
         let bytes = tokio::time::timeout(RECEIVE_TIMEOUT, Self::receive(parts))
             .await
             .map_err(late)??;
@@ -338,6 +386,7 @@ impl RaftApi for RaftService {
             meta,
             snapshot: bytes.into(),
         };
+        self.check_certificate(&snapshot, &header.certificate)?;
         self.check(&snapshot)?;
         let response = self
             .raft

@@ -70,6 +70,11 @@ impl StateStore {
         })
     }
 
+    /// Overwrites the remains of older snapshots.
+    pub(super) fn wipe(&self) -> Result<(), io::Error> {
+        self.store.wipe()
+    }
+
     /// Closes the file. Every later call fails.
     pub fn close(&self) {
         self.store.close();

@@ -11,7 +11,7 @@ use hanse_core::mutation::{Mutation, is_on};
 use parking_lot::RwLock;
 use redb::{
     Builder, Database, DatabaseError, Durability, ReadTransaction, ReadableDatabase as _,
-    WriteTransaction,
+    TableDefinition, WriteTransaction,
 };
 
 use crate::environment::{Directory, blocking};
@@ -97,6 +97,22 @@ impl Store {
             let database = guard.as_mut().ok_or_else(closed)?;
             database.compact().map(drop).map_err(failed)
         })
+    }
+
+    /// Overwrites the free pages, which still hold deleted values. A compaction alone leaves some of them in the file.
+    pub(super) fn wipe(&self) -> Result<(), io::Error> {
+        const FILLER: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("filler");
+        // More than half a page, so each row takes a page.
+        const ROW: [u8; 3_000] = [0; 3_000];
+        self.compact()?;
+        self.commit(|transaction| {
+            let free = transaction.stats().map_err(failed)?.fragmented_bytes();
+            let mut filler = transaction.open_table(FILLER).map_err(failed)?;
+            (0..=free / ROW.len() as u64)
+                .try_for_each(|row| filler.insert(row, &ROW[..]).map(drop).map_err(failed))
+        })?;
+        self.commit(|transaction| transaction.delete_table(FILLER).map_err(failed))?;
+        self.compact()
     }
 
     /// Closes the file when the transactions under way are done. Every later call fails.

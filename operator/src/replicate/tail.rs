@@ -124,6 +124,13 @@ impl Tail {
         (self.key, self.next) = (key, 0);
     }
 
+    /// Overwrites the records of earlier rounds.
+    pub(super) fn wipe(&self) -> io::Result<()> {
+        self.file
+            .write(self.next as u64, &vec![0; LENGTH - self.next])?;
+        self.file.sync_data()
+    }
+
     /// Writes a record, which is on stable storage when this returns. Returns whether there was room for it.
     pub(super) fn append(&mut self, body: &[u8]) -> io::Result<bool> {
         if HEADER + body.len() > LENGTH - self.next {
@@ -131,7 +138,9 @@ impl Tail {
         }
         let length = u32::try_from(body.len()).map_err(io::Error::other)?;
         let checked = [&length.to_be_bytes(), body].concat();
-        let bytes = [&checksum(&self.key, &checked)[..], &checked].concat();
+        let mut bytes = [&checksum(&self.key, &checked)[..], &checked].concat();
+        // The rest of the block may hold purged entries.
+        bytes.resize(bytes.len().next_multiple_of(BLOCK), 0);
         self.file.write(self.next as u64, &bytes)?;
         if !is_on(Mutation::Sync) {
             self.file.sync_data()?;

@@ -3,6 +3,7 @@
 mod compaction;
 mod comparison;
 mod federation;
+mod liars;
 mod rewound;
 mod stores;
 mod strangers;

@@ -44,6 +44,11 @@ pub enum WireError {
     BadMembership(String),
 }
 
+/// The types of hanse-core have string keys and no fallible serialisers.
+pub(super) fn json(value: &impl serde::Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).unwrap_or_default()
+}
+
 fn bounded(number: u64, what: &'static str) -> Result<u64, WireError> {
     if number <= MAX_NUMBER {
         Ok(number)
@@ -209,6 +214,7 @@ pub(super) fn write_append(
         entries: request.entries.iter().map(write_entry).collect(),
         committed: request.leader_commit.as_ref().map(write_log_id),
         acknowledged: acknowledged.as_ref().map(write_log_id),
+        mandate: Vec::new(),
     }
 }
 
@@ -287,6 +293,7 @@ pub(super) fn write_vote_request(
         vote: Some(write_vote(&request.vote)),
         last_log: request.last_log_id.as_ref().map(write_log_id),
         leader_transfer: request.leadership_transfer,
+        mandate: Vec::new(),
     }
 }
 
@@ -304,12 +311,13 @@ pub(super) fn write_vote_response(response: &VoteResponse<TypeConfig>) -> proto:
     proto::VoteResponse {
         vote: Some(write_vote(&response.vote)),
         granted: response.vote_granted,
+        attestation: Vec::new(),
         last_log: response.last_log_id.as_ref().map(write_log_id),
     }
 }
 
 pub(super) fn read_vote_response(
-    response: proto::VoteResponse,
+    response: &proto::VoteResponse,
 ) -> Result<VoteResponse<TypeConfig>, WireError> {
     Ok(VoteResponse {
         vote: read_vote(response.vote)?,
@@ -326,6 +334,8 @@ pub(super) fn write_snapshot_header(
     proto::SnapshotHeader {
         target,
         vote: vote.map(write_vote),
+        mandate: Vec::new(),
+        certificate: Vec::new(),
         last_log: meta.last_log_id.as_ref().map(write_log_id),
         membership_id: meta.last_membership.log_id().as_ref().map(write_log_id),
         membership: Some(write_membership(meta.last_membership.membership())),

@@ -43,6 +43,7 @@ pub(super) fn verified(assurance: &Assurance, slice: Option<&Slice>, now: &Time)
             let reason = match why {
                 CheckpointError::Rewritten { .. } => "HistoryRewritten",
                 CheckpointError::NoMajority { .. } => "NoMajority",
+                CheckpointError::UnknownVoters { .. } => "UnknownVoters",
             };
             (
                 ConditionStatus::False,

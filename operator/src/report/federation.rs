@@ -1,10 +1,10 @@
 //! The status of the `Federation`. Pure.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
-use hanse_core::{id::MemberName, slice::Slice, state::Succession};
+use hanse_core::{governance::Action, id::MemberName, slice::Slice, state::Succession};
 use hanse_crds::{
-    Condition, FederationRole, FederationStatus, Fencing, Quorum,
+    Condition, FederationRole, FederationStatus, Fencing, OwnerRequest, Quorum,
     condition::{ATTACHED, BRAKED, CONFIGURED, QUORATE, READY, REVOKED, set_condition},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -28,8 +28,8 @@ const MOST_HELD_BACK: usize = 10;
 
 const QUORUM_LOST: &str = "no leader with a quorum answers this member: everything but `Single` workloads keeps running as last decided, nothing is moved or deleted";
 
-pub(super) const WAS_REVOKED: &str = "this member was revoked, and others have taken over what it ran for them: `Single` workloads have stopped here, and the rest \
-                       runs until you delete it; to take part again, delete the operator's volume and Secret, and join under another name";
+pub(super) const WAS_REVOKED: &str = "this member was revoked, and others have taken over what it ran for them: `Single` workloads have stopped here, guests end \
+     after their notice, and own workloads run until you delete them; to take part again, delete the operator's volume and Secret, and join under another name";
 
 /// The inputs of the status.
 pub(super) struct Question<'a> {
@@ -89,6 +89,7 @@ pub(super) fn status(
         status.heartbeat_milliseconds = Some(count(federation.timings.heartbeat_ms));
         status.leader = standing.attached.then(|| federation.leader.to_string());
         status.role = Some(role(slice, own, standing.quorate));
+        status.requests = requests(slice);
     }
     let offer = standing.offered.map(|offered| offer(*slice, offered));
     let three = conditions(slice.is_some(), *standing, offer.as_deref(), now);
@@ -219,6 +220,35 @@ fn role(slice: &Slice, own: &MemberName, quorate: bool) -> FederationRole {
         (true, false) => FederationRole::Candidate,
         (false, _) => FederationRole::Attached,
     }
+}
+
+fn requests(slice: &Slice) -> Vec<OwnerRequest> {
+    let voters = slice
+        .federation
+        .voters
+        .iter()
+        .filter_map(|name| slice.members.get(name));
+    let voting: BTreeSet<_> = voters.map(|row| &row.owner).collect();
+    slice
+        .federation
+        .motions
+        .iter()
+        .map(|pending| OwnerRequest {
+            action: pending.motion.action.verb().to_owned(),
+            owner: pending.motion.owner.to_string(),
+            sponsor: match &pending.motion.action {
+                Action::Readmit(sponsor) => Some(sponsor.to_string()),
+                Action::Expel | Action::Endorse => None,
+            },
+            supporters: pending
+                .supporters
+                .iter()
+                .filter(|it| voting.contains(it))
+                .map(ToString::to_string)
+                .collect(),
+            needed: length(voting.len() / 2 + 1),
+        })
+        .collect()
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::{pin::pin, sync::Arc};
 
 use hanse_core::{
     id::MemberName,
+    id::PublicKey,
     slice::{MemberView, Slice},
 };
 use hanse_crds::{Federation, HostingPolicy, Member, MemberSpec, names};
@@ -30,6 +31,7 @@ use crate::{
         hosting_policy::{named_grants, warnings_of},
         member::spec_of,
     },
+    seal::AgeKey,
     settings::AskedTimings,
     uplink::Uplink,
 };
@@ -61,6 +63,7 @@ pub async fn run(
         terms: reported.terms,
         asked: reported.asked,
         guests: Mutex::default(),
+        question_key: Mutex::default(),
         refused: Refused::default(),
     };
     // Boxed because the writes of every kind make this future large.
@@ -76,6 +79,8 @@ struct Reporter<'a> {
     asked: AskedTimings,
     /// Which workloads run under the grants of this cluster.
     guests: Mutex<Guests>,
+    /// The recipient for questions, with the member's key that it is derived from.
+    question_key: Mutex<Option<(PublicKey, String)>>,
     /// The members that the API server refuses to show.
     refused: Refused,
 }
@@ -186,6 +191,7 @@ impl Reporter<'_> {
         };
         let now = self.cluster.clock.now();
         let mut after = federation::status(&before, &question, &now);
+        after.question_key = Some(self.question_key());
         let waits = growth.waits(federation::only_grew(&before, &after));
         let is_new = !waits && existing.status.as_ref() != Some(&after);
         if !is_new && !federation::is_due(&before, &now) {
@@ -195,6 +201,15 @@ impl Reporter<'_> {
         write(&api, &*existing, &after).await?;
         *growth = Growth::written_now();
         Ok(())
+    }
+
+    fn question_key(&self) -> String {
+        let (key, mut cached) = (self.uplink.key(), self.question_key.lock());
+        cached.take_if(|(of, _)| *of != key.public());
+        cached
+            .get_or_insert_with(|| (key.public(), AgeKey::for_questions(&key).recipient()))
+            .1
+            .clone()
     }
 
     async fn members(&self, slice: &Slice) -> Result<(), CallError> {

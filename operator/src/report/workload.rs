@@ -345,7 +345,7 @@ fn strays<'a>(
         }
         let mut excluded = status.excluded.iter();
         let excluded = excluded.find(|it| it.member == member)?;
-        let reason = ["NotGranted", "KindNotGranted"]
+        let reason = ["NotGranted", "KindNotGranted", "OwnerNotAllowed"]
             .into_iter()
             .find(|reason| *reason == excluded.reason)?;
         Some((member, reason, excluded.message.clone()))

@@ -54,6 +54,7 @@ impl Workloads<'_> {
             () = self.follow_quorum(&due) => {}
             () = follow(&self.problems.workloads, &due) => {}
             () = follow(&self.problems.accepted, &due) => {}
+            () = follow(&self.problems.readers, &due) => {}
             () = self.write_due(&due) => {}
         }
     }
@@ -143,7 +144,18 @@ impl Workloads<'_> {
             seen_here: seen_here.as_deref().map(|it| (&self.cluster.member, it)),
         };
         let before = object.status.clone().unwrap_or_default();
-        let after = workload::status(&before, &question, &self.cluster.clock.now());
+        let mut after = workload::status(&before, &question, &self.cluster.clock.now());
+        if let Some(noted) = self.problems.readers.of(&key) {
+            after.secret_readers = noted
+                .readers
+                .owners
+                .iter()
+                .take(1_000)
+                .map(ToString::to_string)
+                .collect();
+        } else if question.owned.is_none_or(|it| it.spec.sealed.is_none()) {
+            after.secret_readers.clear();
+        }
         if object.status.as_ref() == Some(&after) {
             return Ok(false);
         }

@@ -101,6 +101,7 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
         environment,
         credentials,
         membership,
+        keys,
         peers,
         uplink,
         stop,
@@ -111,6 +112,7 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
     let given = observe::Given {
         first: &settings.attributes,
         groups: &settings.groups,
+        default_owners: settings.default_owners.as_ref(),
         level: environment.build.level,
         memory: settings.memory,
         membership,
@@ -124,9 +126,12 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
     };
     let url = settings.notify_url.clone();
     let (key, clock) = (credentials.key.clone(), environment.clock.clone());
-    let webhook = url.and_then(|url| Webhook::new(url, key, clock));
+    let webhook = url
+        .and_then(|url| Webhook::new(url, key, clock))
+        .map(|it| it.following(credentials.clone()));
     tokio::join!(
         local.keep(&cluster, stop),
+        stop.run_until_cancelled(Box::pin(keys.rotate(uplink, &local.federations))),
         observe::run(&cluster, uplink, &local, &sender, &problems, given, stop),
         observe::report_capacity(&cluster.client, uplink, settings.capacity, stop),
         realize::run(&cluster, uplink, &terms, membership, metrics, stop),

@@ -6,7 +6,7 @@ use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
 use hanse_core::{
     active::Role,
     checkpoint::{CheckpointError, SignedCheckpoint},
-    id::{PrivateKey, PublicKey},
+    id::{OwnerName, PrivateKey, PublicKey},
     slice::{Known, Slice},
     state::Succession,
     timings::Timings,
@@ -54,6 +54,9 @@ pub trait LocalVoter: Send + Sync {
 
     /// For how long its leader may be silent before this voter stands for election; `None` while it leads itself.
     fn election_timeout(&self) -> Option<Duration>;
+
+    /// Tells this voter that its own owner votes to expel `owner`.
+    fn petition(&self, _owner: OwnerName) {}
 }
 
 /// The inputs of the uplink.
@@ -96,6 +99,8 @@ pub(super) enum StreamEnd {
     Slice(#[from] FeedError),
     #[error(transparent)]
     Checkpoint(#[from] CheckpointError),
+    #[error("the leader does not prove {0}")]
+    Unproven(&'static str),
     #[error("no voter to attach to is known")]
     NoVoter,
     #[error("this operator is now {0:?}")]
@@ -231,9 +236,9 @@ pub(super) fn voters(
     newest: Option<&Slice>,
     named: &[Peer],
 ) -> Vec<Peer> {
-    let own = settings.votes.then(|| settings.key.public());
+    let own = settings.peers.credentials().ring();
     let mut voters = match newest {
-        Some(slice) => voters_of(slice, own.as_ref()),
+        Some(slice) => voters_of(slice, None),
         None => {
             let known = settings.membership.borrow();
             known.voters.iter().cloned().collect()
@@ -241,10 +246,15 @@ pub(super) fn voters(
     };
     // One that is known may have another address by now.
     let known: BTreeSet<Peer> = voters.iter().cloned().collect();
-    let more = named.iter().filter(|voter| !known.contains(*voter));
-    voters.extend(more.cloned());
-    voters.retain(|voter| Some(voter.key) != own);
-    in_turn(&mut voters, &settings.key.public());
+    let more: BTreeSet<Peer> = settings
+        .membership
+        .borrow()
+        .certified_voters()
+        .chain(named.iter().cloned())
+        .collect();
+    voters.extend(more.difference(&known).cloned());
+    voters.retain(|voter| !(settings.votes && own.has(&voter.key)));
+    in_turn(&mut voters, &own.newest().public());
     voters
 }
 

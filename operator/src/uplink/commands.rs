@@ -82,6 +82,11 @@ impl Commands {
         self.send_in_flight(up)
     }
 
+    /// Signs with `key` from now on: the ledger knows the member by it.
+    pub(super) fn sign_with(&mut self, key: PrivateKey) {
+        self.key = key;
+    }
+
     /// Begins a stream to a ledger at `sequence` and repeats the command in flight. Either the ledger has that command
     /// (its number is the last, and the same bytes get the same answer) or it has not (its number is the next). Nobody waits
     /// for the answer any more: then it is not repeated.
@@ -92,7 +97,9 @@ impl Commands {
             return Ok(());
         };
         self.metrics.count_command(CommandOutcome::Unanswered);
-        if ![sequence, sequence + 1].contains(&in_flight.signed.sequence) {
+        if ![sequence, sequence + 1].contains(&in_flight.signed.sequence)
+            || in_flight.signed.issuer != self.key.public()
+        {
             in_flight.signed = self.sign(sequence + 1, &in_flight.command);
         }
         self.in_flight = Some(in_flight);

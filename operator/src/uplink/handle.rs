@@ -6,25 +6,29 @@ use hanse_core::{
     active::Role,
     capacity::Capacity,
     command::{Command, SignedCommand},
-    id::{FederationId, PrivateKey, WorkloadKey},
-    inquiry::{Answer, Question},
+    id::{PrivateKey, WorkloadKey},
+    inquiry::{Answer, Found, Lookup, Question},
     slice::{Reports, Slice},
     state::{Outcome, Succession},
     trial::Tried,
     workload::WorkloadSpec,
 };
 use tokio::{
-    sync::{Mutex, mpsc, oneshot, watch},
+    sync::{Mutex, Notify, Semaphore, mpsc, oneshot, watch},
     time::{Instant, timeout},
 };
 
-use super::{proofs::Assurance, questions::Asked, trials::AskedTrial};
+use super::{attach::LocalVoter, proofs::Assurance, questions::Asked, trials::AskedTrial};
+use crate::{identity::Membership, peer::Peers};
 
 /// Commands waiting to be sent. When the queue is full, `propose` waits: the observers slow down, nothing is dropped.
 const QUEUE: usize = 1_024;
 
 /// Questions waiting to be sent. When the queue is full, a further one is refused.
 const QUESTIONS: usize = 4;
+
+/// The lookups of one member that are open at once. Further lookups wait.
+pub(crate) const LOOKUPS_AT_ONCE: usize = 8;
 
 /// Trials waiting to be tried. When the queue is full, a further one is refused.
 const TRIALS: usize = 4;
@@ -88,8 +92,9 @@ pub struct UplinkStanding {
 #[derive(Clone)]
 pub struct Uplink {
     proposals: mpsc::Sender<Pending>,
-    questions: mpsc::Sender<Asked>,
-    signer: Arc<Signer>,
+    questions: mpsc::Sender<Asked<Question, Answer>>,
+    pub(super) lookups: mpsc::Sender<Asked<Lookup, Found>>,
+    pub(super) own: Arc<Own>,
     trials: Arc<Mutex<mpsc::Receiver<AskedTrial>>>,
     tried: mpsc::Sender<(u64, Tried)>,
     reports: Arc<watch::Sender<Reports>>,
@@ -99,10 +104,15 @@ pub struct Uplink {
     assurance: watch::Receiver<Assurance>,
 }
 
-/// Signs what is for hosts and not for the ledger.
-pub(super) struct Signer {
-    pub(super) federation: FederationId,
-    pub(super) key: PrivateKey,
+/// This member, as the handle needs it.
+pub(super) struct Own {
+    pub(super) membership: watch::Receiver<Membership>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) local: watch::Receiver<Option<Arc<dyn LocalVoter>>>,
+    /// Bounds the open lookups.
+    pub(super) looking_up: Semaphore,
+    /// Ends the open stream.
+    pub(super) doubt: Notify,
 }
 
 /// A command that waits to be sent.
@@ -114,7 +124,8 @@ pub(super) struct Pending {
 /// The other ends of an [`Uplink`]'s channels, for its task.
 pub(super) struct Ends {
     pub(super) pending: mpsc::Receiver<Pending>,
-    pub(super) asked: mpsc::Receiver<Asked>,
+    pub(super) asked: mpsc::Receiver<Asked<Question, Answer>>,
+    pub(super) lookups: mpsc::Receiver<Asked<Lookup, Found>>,
     pub(super) trials: mpsc::Sender<AskedTrial>,
     pub(super) tried: mpsc::Receiver<(u64, Tried)>,
     pub(super) reports: watch::Receiver<Reports>,
@@ -126,7 +137,8 @@ pub(super) struct Ends {
 
 impl Uplink {
     /// An uplink and the channel ends for its task.
-    pub(super) fn new(signer: Signer) -> (Self, Ends) {
+    pub(super) fn new(own: Own) -> (Self, Ends) {
+        let (lookups, lookups_rx) = mpsc::channel(LOOKUPS_AT_ONCE);
         let (proposals, pending) = mpsc::channel(QUEUE);
         let (questions, asked) = mpsc::channel(QUESTIONS);
         let (trials_tx, trials) = mpsc::channel(TRIALS);
@@ -139,7 +151,8 @@ impl Uplink {
         let uplink = Self {
             proposals,
             questions,
-            signer: Arc::new(signer),
+            lookups,
+            own: Arc::new(own),
             trials: Arc::new(Mutex::new(trials)),
             tried,
             reports: Arc::new(reports),
@@ -151,6 +164,7 @@ impl Uplink {
         let ends = Ends {
             pending,
             asked,
+            lookups: lookups_rx,
             trials: trials_tx,
             tried: tried_rx,
             reports: reports_rx,
@@ -189,12 +203,9 @@ impl Uplink {
     /// A question to the hosts of a workload: what would change if it were put like this.
     #[must_use]
     pub fn trial(&self, key: WorkloadKey, spec: WorkloadSpec) -> Question {
-        let Signer {
-            federation,
-            key: signer,
-        } = &*self.signer;
+        let (federation, signer) = (self.own.membership.borrow().federation, self.key());
         // Not a number of any command, so that the ledger would refuse it.
-        let proof = SignedCommand::sign(federation, signer, 0, &Command::Try { key, spec });
+        let proof = SignedCommand::sign(&federation, &signer, 0, &Command::Try { key, spec });
         Question::Try {
             proof: Box::new(proof),
         }
@@ -212,6 +223,23 @@ impl Uplink {
     pub async fn tried(&self, asked: &AskedTrial, tried: Tried) {
         // It fails only when the operator stops.
         let _ = self.tried.send((asked.ticket, tried)).await;
+    }
+
+    /// The key by which the newest slice knows this member.
+    #[must_use]
+    pub fn key(&self) -> PrivateKey {
+        let name = self.own.membership.borrow().name.clone();
+        let known = self
+            .slice
+            .borrow()
+            .as_ref()
+            .and_then(|slice| Some(slice.members.get(&name)?.key));
+        self.own
+            .peers
+            .credentials()
+            .ring()
+            .known(|key| Some(*key) == known)
+            .clone()
     }
 
     /// The newest slice; `None` until this process has received its first.

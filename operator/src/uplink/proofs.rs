@@ -3,8 +3,10 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use hanse_core::{
+    certificate::Roster,
     checkpoint::{CheckpointError, Proof, SignedCheckpoint, Told, told},
     id::MemberName,
+    mutation::{Mutation, is_on},
     slice::Slice,
 };
 use tokio::sync::watch;
@@ -30,6 +32,20 @@ pub struct Assurance {
 }
 
 impl Assurance {
+    /// The newest checkpoint, if it is of the ledger that `own` follows.
+    pub(super) fn believed(&self, own: &Membership) -> Option<Arc<SignedCheckpoint>> {
+        let ledger = (own.federation, own.succession.map_or(0, |it| it.index));
+        self.signed
+            .clone()
+            .filter(|it| (it.checkpoint.federation, it.checkpoint.since) == ledger)
+    }
+
+    /// Its voters, if handovers must lead from them to all later voters.
+    pub(super) fn roster(&self, own: &Membership) -> Option<Roster> {
+        let (believed, since) = self.believed(own).zip(own.owners.strict_since())?;
+        (believed.checkpoint.index >= since).then(|| believed.roster())
+    }
+
     /// Whether the leader tells something else than most voters signed.
     #[must_use]
     pub fn is_contradicted(&self) -> bool {
@@ -57,6 +73,10 @@ impl Proofs {
         }
     }
 
+    pub(super) fn roster(&self, own: &Membership) -> Option<Roster> {
+        self.assurance.borrow().roster(own)
+    }
+
     pub(super) fn begin_stream(&mut self) {
         self.slices.clear();
         self.waiting = None;
@@ -75,7 +95,11 @@ impl Proofs {
         if !is_ours || Some(next.checkpoint.place()) < last {
             return Ok(());
         }
-        if let Err(why) = next.check(kept) {
+        let roster = self.roster(own).filter(|_| !is_on(Mutation::CheckVoters));
+        if let Err(why) = next
+            .check(kept)
+            .and_then(|()| roster.map_or(Ok(()), |it| proof.check_voters(&it)))
+        {
             let refused = Some(why.clone());
             self.assurance.send_if_modified(|it| {
                 let is_new = it.refused != refused;
@@ -172,6 +196,7 @@ mod tests {
             assignments: Digest([0; 32]),
         };
         Proof {
+            ancestry: hanse_core::checkpoint::Ancestry::default(),
             signed: checkpoint.sign(&key),
             path: serde_json::from_str("[]").unwrap(),
         }

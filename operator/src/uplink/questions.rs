@@ -2,28 +2,33 @@
 
 use std::collections::BTreeMap;
 
-use hanse_core::inquiry::{Answer, Question};
+use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::{mpsc, oneshot};
 
 use super::attach::{StreamEnd, UpStream};
 use crate::peer::proto::federation::{self, up};
 
 /// A question that waits to be sent.
-pub(super) struct Asked {
-    pub(super) question: Question,
-    pub(super) answer: oneshot::Sender<Answer>,
+pub(super) struct Asked<Q, A> {
+    pub(super) question: Q,
+    pub(super) answer: oneshot::Sender<A>,
 }
 
 /// The questions that wait to be sent, and those that are not answered yet.
-pub(super) struct Questions {
-    asked: mpsc::Receiver<Asked>,
-    open: BTreeMap<u64, oneshot::Sender<Answer>>,
+pub(super) struct Questions<Q, A> {
+    wrap: fn(federation::Question) -> up::Message,
+    asked: mpsc::Receiver<Asked<Q, A>>,
+    open: BTreeMap<u64, oneshot::Sender<A>>,
     last: u64,
 }
 
-impl Questions {
-    pub(super) fn new(asked: mpsc::Receiver<Asked>) -> Self {
+impl<Q: Serialize, A: DeserializeOwned> Questions<Q, A> {
+    pub(super) fn new(
+        asked: mpsc::Receiver<Asked<Q, A>>,
+        wrap: fn(federation::Question) -> up::Message,
+    ) -> Self {
         Self {
+            wrap,
             asked,
             open: BTreeMap::new(),
             last: 0,
@@ -36,7 +41,7 @@ impl Questions {
     }
 
     /// The next question to send for which somebody still waits. Safe to cancel.
-    pub(super) async fn next(&mut self) -> Asked {
+    pub(super) async fn next(&mut self) -> Asked<Q, A> {
         while let Some(asked) = self.asked.recv().await {
             if !asked.answer.is_closed() {
                 return asked;
@@ -45,12 +50,12 @@ impl Questions {
         std::future::pending().await
     }
 
-    pub(super) fn send(&mut self, up: &UpStream, asked: Asked) -> Result<(), StreamEnd> {
+    pub(super) fn send(&mut self, up: &UpStream, asked: Asked<Q, A>) -> Result<(), StreamEnd> {
         // Whoever has stopped waiting needs no answer, so that what is open stays bounded.
         self.open.retain(|_, answer| !answer.is_closed());
         self.last += 1;
         self.open.insert(self.last, asked.answer);
-        up.send(up::Message::Question(federation::Question {
+        up.send((self.wrap)(federation::Question {
             ticket: self.last,
             // The types of hanse-core have string keys and no fallible serialisers.
             question: serde_json::to_vec(&asked.question).unwrap_or_default(),

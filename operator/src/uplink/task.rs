@@ -1,6 +1,6 @@
 //! The one task that keeps a stream to a voter: attach, send and receive until the stream ends, attach again.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use futures::{
     StreamExt,
@@ -8,12 +8,13 @@ use futures::{
 };
 use hanse_core::{
     active::Role,
+    inquiry::{Answer, Found, Lookup, Question},
     lease::OwnLease,
     slice::{Reports, TableDifference},
     timings::Timings,
 };
 use tokio::{
-    sync::watch,
+    sync::{Notify, Semaphore, watch},
     task::JoinHandle,
     time::{Instant, Interval, MissedTickBehavior, interval, sleep},
 };
@@ -25,7 +26,8 @@ use super::{
     attach::{Attached, DownStream, StreamEnd, UpStream, UplinkSettings, attach, usable, voters},
     commands::Commands,
     feed::Feed,
-    handle::{Ends, OwnCapacity, Signer, Uplink},
+    handle::{Ends, LOOKUPS_AT_ONCE, Own, OwnCapacity, Uplink},
+    leader::StreamLeader,
     proofs::Proofs,
     questions::Questions,
     refusals::Refusals,
@@ -51,13 +53,17 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
         let membership = settings.membership.borrow();
         (membership.federation, membership.timings)
     };
-    let (uplink, ends) = Uplink::new(Signer {
-        federation,
-        key: settings.key.clone(),
+    let (uplink, ends) = Uplink::new(Own {
+        membership: settings.membership.clone(),
+        peers: settings.peers.clone(),
+        local: settings.local.clone(),
+        looking_up: Semaphore::new(LOOKUPS_AT_ONCE),
+        doubt: Notify::new(),
     });
     let Ends {
         pending,
         asked,
+        lookups,
         trials,
         tried,
         reports,
@@ -79,7 +85,10 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
     let task = Task {
         timings,
         commands,
-        questions: Questions::new(asked),
+        questions: Questions::new(asked, up::Message::Question),
+        lookups: Questions::new(lookups, up::Message::Lookup),
+        own: uplink.own.clone(),
+        leader: StreamLeader::default(),
         trials: Trials::new(trials, tried),
         reports,
         capacity,
@@ -104,7 +113,10 @@ struct Task {
     /// The federation's timings, as last received.
     timings: Timings,
     commands: Commands,
-    questions: Questions,
+    questions: Questions<Question, Answer>,
+    lookups: Questions<Lookup, Found>,
+    own: Arc<Own>,
+    leader: StreamLeader,
     trials: Trials,
     reports: watch::Receiver<Reports>,
     capacity: watch::Receiver<OwnCapacity>,
@@ -145,6 +157,7 @@ impl Task {
                 return;
             };
             self.standing.set_told_as(None);
+            self.lookups.begin_stream();
             if let StreamEnd::Role(_) | StreamEnd::AnotherLeads = end {
                 debug!(reason = %end, "attaching again");
                 continue;
@@ -207,6 +220,17 @@ impl Task {
             mut down,
             welcome,
         } = attached;
+        let own = self.settings.membership.borrow().clone();
+        let key = self
+            .settings
+            .peers
+            .credentials()
+            .ring()
+            .known(|it| welcome.key == it.0)
+            .clone();
+        self.leader
+            .begin(&welcome, &own, &key, self.proofs.roster(&own))?;
+        self.commands.sign_with(key);
         self.named.clear();
         self.feed.begin_stream();
         self.proofs.begin_stream();
@@ -255,6 +279,8 @@ impl Task {
             Ok(()) = self.capacity.changed() => self.send_capacity(&open.up),
             pending = self.commands.next() => self.commands.send(&open.up, pending),
             asked = self.questions.next() => self.questions.send(&open.up, asked),
+            asked = self.lookups.next() => self.lookups.send(&open.up, asked),
+            () = self.own.doubt.notified() => Err(StreamEnd::Unproven("that most voters follow it")),
             tried = self.trials.next() => self.trials.send(&open.up, tried),
         }
     }
@@ -291,6 +317,7 @@ impl Task {
         let unanswered_seconds = unanswered.map_or(0, |it| it.as_secs());
         open.up.send(up::Message::Heartbeat(Heartbeat {
             number,
+            challenge: self.leader.challenge(number),
             unanswered_seconds: u32::try_from(unanswered_seconds).unwrap_or(u32::MAX),
         }))
     }
@@ -348,6 +375,7 @@ impl Task {
                 self.commands.take_outcome(&open.up, &outcome)?;
             }
             Some(down::Message::Answer(answer)) => self.questions.take_answer(&answer)?,
+            Some(down::Message::Found(found)) => self.lookups.take_answer(&found)?,
             Some(down::Message::Trial(asked)) => self.trials.take(&open.up, &asked)?,
             Some(down::Message::Proof(bytes)) => self.take_proof(&bytes)?,
             Some(down::Message::Welcome(_)) | None => {}
@@ -371,6 +399,7 @@ impl Task {
         answer: Acknowledgement,
     ) -> Result<(), StreamEnd> {
         self.notice_suspend();
+        self.leader.check(&answer)?;
         (open.last_answer, open.is_answered) = (Instant::now(), true);
         let timings = usable(answer.lease_ms, answer.heartbeat_ms)?;
         if let Some(sent) = self.lease.acknowledged(answer.number, timings.lease()) {

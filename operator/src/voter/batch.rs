@@ -293,6 +293,7 @@ mod tests {
         Heartbeat {
             number,
             unanswered_seconds: 0,
+            challenge: 0,
         }
     }
 

@@ -9,9 +9,12 @@ use hanse_core::{
 };
 
 use super::leader_state::LeaderState;
-use crate::peer::proto::federation::{
-    Acknowledgement, Heartbeat, RelayedAcknowledgement, RelayedAcknowledgements, RelayedHeartbeat,
-    RelayedHeartbeats,
+use crate::{
+    peer::lease_key::LeaseKey,
+    peer::proto::federation::{
+        Acknowledgement, Heartbeat, RelayedAcknowledgement, RelayedAcknowledgements,
+        RelayedHeartbeat, RelayedHeartbeats,
+    },
 };
 
 impl LeaderState {
@@ -20,6 +23,7 @@ impl LeaderState {
         &self,
         member: &MemberName,
         role: Role,
+        key: &LeaseKey,
         beat: Heartbeat,
     ) -> Option<Acknowledgement> {
         let row = |state: &hanse_core::state::State| state.members.get(member).map(|row| row.lease);
@@ -44,11 +48,16 @@ impl LeaderState {
         if !self.ledger.hears_quorum(within) && !is_on(Mutation::HearQuorum) {
             return None;
         }
-        Some(Acknowledgement {
+        let answer = Acknowledgement {
             number: beat.number,
             lease_ms: granted.lease_ms,
             heartbeat_ms: granted.heartbeat_ms,
             alone: !self.hosts.has(member),
+            tag: 0,
+        };
+        Some(Acknowledgement {
+            tag: key.tag(beat.challenge, &answer),
+            ..answer
         })
     }
 
@@ -65,7 +74,7 @@ impl LeaderState {
                 relayed.replaced.cancel();
                 return None;
             }
-            let acknowledgement = self.renew(member, role, heartbeat?)?;
+            let acknowledgement = self.renew(member, role, &relayed.lease_key, heartbeat?)?;
             Some(RelayedAcknowledgement {
                 stream,
                 acknowledgement: Some(acknowledgement),

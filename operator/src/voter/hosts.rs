@@ -21,7 +21,10 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use crate::peer::proto::federation::{self, Down, down};
+use crate::{
+    peer::lease_key::LeaseKey,
+    peer::proto::federation::{self, Down, down},
+};
 
 /// How long a host may take: a call of its API server for each object, and one more for some.
 const TRIED_WITHIN: Duration = Duration::from_secs(20);
@@ -36,6 +39,7 @@ pub(super) type RelayedAs = (PublicKey, u64);
 pub(super) struct RelayedStream {
     pub(super) member: MemberName,
     pub(super) role: Role,
+    pub(super) lease_key: LeaseKey,
     pub(super) down: ToMember,
     /// Cancelled when another operator of the member has taken its place.
     pub(super) replaced: CancellationToken,

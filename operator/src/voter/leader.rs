@@ -125,7 +125,7 @@ async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>) {
         if let Err(error) = term.decide().await {
             warn!(%error, "a decision has no answer; deciding again once a quorum answers");
             confirmed(leader).await;
-            term.count_again();
+
             continue;
         }
         let now = leader.state.now();

@@ -48,7 +48,8 @@ use crate::{
     },
     replicate::{
         compaction::{MOST_BYTES, keep_compacting},
-        comparison::keep_comparing,
+        comparison::{keep_comparing, keep_voters_proven},
+        erasure::keep_erasing,
         ledger::{self, Ledger, LedgerError},
         membership::{Patience, keep_quorum},
         network::Dialer,
@@ -260,7 +261,8 @@ impl SeatKeeper {
             was: marked::mark(client, federation).await,
             known_voters: self.known_voters(),
         };
-        let ledger = Ledger::open(
+        let ledger = Ledger::open_for(
+            Arc::new(self.uplink.clone()),
             settings,
             Arc::new(PinnedDialer(self.peers.clone())),
             self.environment.clock.clone(),
@@ -284,7 +286,7 @@ impl SeatKeeper {
         ));
         let sessions = Arc::new(Sessions {
             leader: state.clone(),
-            key: self.credentials.public(),
+
             peers: self.peers.clone(),
             slice: self.uplink.slice(),
             batches: Batches::default(),
@@ -296,7 +298,6 @@ impl SeatKeeper {
         }
         let leader = Leader {
             state,
-            key: self.credentials.key.clone(),
             raises_after: self.environment.build.raises_after,
             slice: self.uplink.slice(),
             metrics: self.metrics.clone(),
@@ -310,6 +311,8 @@ impl SeatKeeper {
         tasks.spawn(grown.map(Ok));
         let compacted = keep_compacting(ledger.clone(), MOST_BYTES);
         tasks.spawn(compacted.map(Ok));
+        tasks.spawn(keep_erasing(ledger.clone()).map(Ok));
+        tasks.spawn(keep_voters_proven(ledger.clone()).map(Ok));
         let compared = keep_comparing(ledger.clone(), self.environment.build.compares_every);
         tasks.spawn(async move { compared.await.map_err(anyhow::Error::from) });
         if let Some(client) = self.environment.kubernetes.clone() {

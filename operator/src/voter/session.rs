@@ -10,6 +10,7 @@ use hanse_core::{
     health::bounded,
     id::{MemberName, PublicKey, WorkloadKey},
     inquiry::{Answer, Reply},
+    mutation::as_told_by,
     slice::{Known, PlacementReport, Standing, TableDifference},
     state::State,
     trial::alike,
@@ -27,6 +28,7 @@ use super::{
 };
 use crate::{
     environment::blocking,
+    peer::lease_key::LeaseKey,
     peer::proto::federation::{
         self, Down, Proposal, ProposalOutcome, Question, Up, Welcome, down, up,
     },
@@ -64,6 +66,7 @@ pub(super) struct Session {
     role: Role,
     pub(super) term: u64,
     relayed: Option<RelayedAs>,
+    lease_key: LeaseKey,
     replaced: CancellationToken,
     down: mpsc::Sender<Result<Down, Status>>,
 }
@@ -114,7 +117,18 @@ async fn run(
     let Some((name, sequence, timings)) = found else {
         return Status::permission_denied("this key is not a member of this federation");
     };
+    let Some(mandate) = leader.ledger.mandate(term).await else {
+        return Status::unavailable("too few voters confirm this leader");
+    };
+    let Some(lease_key) = LeaseKey::between(
+        leader.ledger.ring().known(|it| *it == mandate.key),
+        &key,
+        term,
+    ) else {
+        return Status::permission_denied("this key is not usable");
+    };
     let session = Session {
+        lease_key,
         leader,
         key,
         name,
@@ -128,6 +142,8 @@ async fn run(
         sequence,
         lease_ms: timings.lease_ms,
         heartbeat_ms: timings.heartbeat_ms,
+        key: key.0.to_vec(),
+        mandate: serde_json::to_vec(&*mandate).unwrap_or_default(),
     };
     if let Err(status) = session.send(down::Message::Welcome(welcome)).await {
         return status;
@@ -145,8 +161,10 @@ impl Session {
     async fn serve(&self, up: ReceiverStream<Up>, known: Known) -> Status {
         let (commands_tx, commands_rx) = mpsc::channel(COMMANDS);
         let (questions_tx, questions_rx) = mpsc::channel(QUESTIONS);
+        let (lookups_tx, lookups_rx) = mpsc::channel(QUESTIONS);
         tokio::select! {
-            end = self.listen(up, commands_tx, questions_tx) => end,
+            end = self.listen(up, commands_tx, questions_tx, lookups_tx) => end,
+            end = Box::pin(self.look_up(lookups_rx)) => end,
             end = self.execute(commands_rx) => end,
             end = self.answer(questions_rx) => end,
             end = self.push_slices(known) => end,
@@ -175,6 +193,7 @@ impl Session {
         if let Some(relayed) = self.relayed {
             let stream = RelayedStream {
                 member: name.clone(),
+                lease_key: self.lease_key.clone(),
                 role: self.role,
                 down: self.down.clone(),
                 replaced: self.replaced.clone(),
@@ -211,6 +230,7 @@ impl Session {
         mut up: ReceiverStream<Up>,
         commands: mpsc::Sender<Proposal>,
         questions: mpsc::Sender<Question>,
+        lookups: mpsc::Sender<Question>,
     ) -> Status {
         if self.role == Role::Active {
             self.leader.change_standing(|standing| {
@@ -223,7 +243,10 @@ impl Session {
             }
             let handled = match message.message {
                 Some(up::Message::Heartbeat(beat)) => {
-                    match self.leader.renew(&self.name, self.role, beat) {
+                    match self
+                        .leader
+                        .renew(&self.name, self.role, &self.lease_key, beat)
+                    {
                         Some(granted) => self.send(down::Message::Acknowledgement(granted)).await,
                         None => Ok(()),
                     }
@@ -242,6 +265,11 @@ impl Session {
                     questions.try_send(question).map_err(|_| {
                         Status::resource_exhausted("too many questions at once on one stream")
                     })
+                }
+                Some(up::Message::Lookup(lookup)) => {
+                    // The member asks again after its timeout.
+                    let _ = lookups.try_send(lookup);
+                    Ok(())
                 }
                 Some(up::Message::Tried(tried)) => {
                     self.leader.hosts.take(&self.name, &tried);
@@ -304,6 +332,9 @@ impl Session {
                     "a member sends its own commands only, and no decisions",
                 );
             }
+            let Some(signed) = as_told_by(&self.leader.name, Some(signed)) else {
+                continue;
+            };
             let outcome = match self.leader.ledger.propose(signed).await {
                 Ok(outcome) => serde_json::to_vec(&outcome).unwrap_or_default(),
                 // Whether the command was committed is unknown. The member sends it again with the same number.

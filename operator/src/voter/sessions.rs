@@ -22,7 +22,8 @@ use futures::{
 use hanse_core::{
     active::Role,
     command::SignedCommand,
-    id::{NodeId, PublicKey},
+    id::{NodeId, OwnerName, PublicKey},
+    mutation::as_told_by,
     slice::Slice,
     state::Outcome,
 };
@@ -63,8 +64,7 @@ const HELLO_WITHIN: Duration = Duration::from_secs(5);
 pub(super) struct Sessions {
     /// The state shared with the leader's loop.
     pub(super) leader: Arc<LeaderState>,
-    /// This voter's own key.
-    pub(super) key: PublicKey,
+
     /// Connections to the leader.
     pub(super) peers: Arc<Peers>,
     /// What this voter's own member knows: the voters of today, also when this replica does not learn them any more.
@@ -74,6 +74,10 @@ pub(super) struct Sessions {
 }
 
 impl Sessions {
+    fn key(&self) -> PublicKey {
+        self.ledger().own_key().public()
+    }
+
     fn ledger(&self) -> &Ledger {
         &self.leader.ledger
     }
@@ -184,7 +188,9 @@ impl Sessions {
                 message: Some(down::Message::Acknowledgement(it)),
             })
         });
-        let down = futures::stream::select(down, acknowledged);
+        let name = self.leader.name.clone();
+        let down =
+            futures::stream::select(down, acknowledged).map_ok(move |it| as_told_by(&name, it));
         let down = relay::until_another_leads(node, down, leadership);
         // The member is read for as long as it is told something.
         Ok(down.inspect(move |_| _ = &ends).boxed())
@@ -194,7 +200,7 @@ impl Sessions {
     /// ask them for ever: what is not replicated to them any more they do not know.
     fn elsewhere(&self, status: Status) -> Status {
         let slice = self.slice.borrow().clone();
-        let voters = slice.map(|slice| voters_of(&slice, Some(&self.key)));
+        let voters = slice.map(|slice| voters_of(&slice, Some(&self.key())));
         ask_instead(status, voters.unwrap_or_default())
     }
 
@@ -223,7 +229,7 @@ impl Sessions {
         self.ledger().read(|state| {
             let (_, member) = state.member_at(node?)?;
             let address = member.seat.as_ref()?.address.clone();
-            (member.key != self.key && !address.is_empty()).then_some(Peer {
+            (member.key != self.key() && !address.is_empty()).then_some(Peer {
                 address,
                 key: member.key,
             })
@@ -347,6 +353,10 @@ impl Federation for FederationService {
 pub(super) struct OwnVoter(pub Arc<Sessions>);
 
 impl LocalVoter for OwnVoter {
+    fn petition(&self, owner: OwnerName) {
+        self.0.ledger().petition(owner);
+    }
+
     fn another_leads(&self) -> BoxFuture<'static, ()> {
         let leadership = self.0.ledger().leadership();
         let leader = leadership.borrow().leader;
@@ -361,7 +371,7 @@ impl LocalVoter for OwnVoter {
 
     fn attach(&self, up: ReceiverStream<Up>) -> DownStream {
         let sessions = self.0.clone();
-        let caller = sessions.key;
+        let caller = sessions.key();
         let opened = async move { sessions.attach(caller, up).await };
         let flattened = futures::stream::once(opened).flat_map(|opened| match opened {
             Ok(down) => down,

@@ -13,6 +13,7 @@ use std::{convert::Infallible, iter, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use hanse_core::{
+    mutation::as_told_by,
     slice::{Known, Slice, Slices},
     state::State,
 };
@@ -132,7 +133,9 @@ impl Session {
             return Err(no_leader());
         }
         admitted(slices.state(), &self.key)?;
-        let slice = slices.of(&self.name);
+        let slice = slices
+            .of(&self.name)
+            .map(|it| as_told_by(&self.leader.name, it));
         slice.ok_or_else(|| revoked(&self.name))
     }
 
@@ -141,7 +144,15 @@ impl Session {
         let mut proven = self.leader.ledger.proven();
         loop {
             let newest = proven.borrow_and_update().clone();
+            // No handover leads on from a checkpoint of a lower level.
+            let newest = newest.filter(|it| {
+                self.leader
+                    .ledger
+                    .state()
+                    .is_strict_at(it.signed().checkpoint.index)
+            });
             if let Some(proof) = newest.and_then(|it| it.proof(&self.name)) {
+                let proof = as_told_by(&self.leader.name, proof);
                 let bytes = serde_json::to_vec(&proof).unwrap_or_default();
                 if let Err(status) = self.send(down::Message::Proof(bytes)).await {
                     return status;

@@ -1,7 +1,10 @@
 //! How a voter goes on as the only one, because its owner has decided that a majority will not return (docs/adr/0026).
 
 use anyhow::{Context, ensure};
-use hanse_core::{id::NodeId, state::State};
+use hanse_core::{
+    id::{NodeId, PrivateKey},
+    state::State,
+};
 use tracing::warn;
 
 use super::seat::SeatKeeper;
@@ -27,20 +30,28 @@ impl SeatKeeper {
             return Ok(());
         };
         let address = self.settings.peer_address.clone().unwrap_or_default();
-        let heir = Heir {
+        let heir = |key: &PrivateKey| Heir {
             directory: self.replicas().of(node),
             federation: membership.federation,
             node,
             level: self.environment.build.level,
-            voter: VoterNode::new(address, self.credentials.public()),
+            voter: VoterNode::new(&address, key.public()),
             since: membership.succession.map_or(0, |it| it.index),
         };
         let new = |seat| {
             self.membership.change(|it| it.begun = Some(seat))?;
             Ok(self.replicas().of(seat))
         };
-        let succession = succeed(&heir, new)
-            .with_context(|| format!("the replica of seat {node} cannot go on alone"))?;
+        // The replica may be older than the last rotations.
+        let ring = self.credentials.ring();
+        let mut attempt = succeed(&heir(ring.newest()), new);
+        for former in &ring.keys()[1..] {
+            if attempt.is_err() && self.membership.now().begun.is_none() {
+                attempt = succeed(&heir(former), new);
+            }
+        }
+        let succession =
+            attempt.with_context(|| format!("the replica of seat {node} cannot go on alone"))?;
         let mut is_wanted = false;
         self.membership.change(|it| {
             is_wanted = it.heir == Some(node);

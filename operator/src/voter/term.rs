@@ -7,12 +7,12 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use hanse_core::{
     command::{Command, Lane, PlacementChange, SignedCommand},
-    id::{Epoch, FederationId, MemberName, PrivateKey},
+    id::{Epoch, FederationId, MemberName},
     lease::Lessor,
     level::Level,
     schedule::{Hearsay, Observer, Planner, Proposed, Seen},
     slice::Slice,
-    state::{Lease, Outcome, State},
+    state::{Lease, Outcome, Rejection, State},
     suspicion::Suspects,
 };
 use tokio::sync::watch;
@@ -25,8 +25,7 @@ use crate::replicate::{ledger::Ledger, membership::SILENT_VOTER_AFTER, propose::
 pub(super) struct Leader {
     /// Leases and standings, shared with the sessions.
     pub(super) state: Arc<LeaderState>,
-    /// Signs decisions.
-    pub(super) key: PrivateKey,
+
     /// For how long all voters must know a level before the federation is raised to it.
     pub(super) raises_after: Duration,
     /// What this voter's own member knows, of the leader before too.
@@ -60,8 +59,7 @@ pub(super) struct Term<'a> {
     /// When it began, on this voter's monotonic clock.
     began: Duration,
     federation: FederationId,
-    /// The last number of this issuer in the leader's lane.
-    sequence: u64,
+
     /// Whether a majority answered when this leader last asked.
     confirmed: bool,
     /// The plan last proposed.
@@ -82,12 +80,12 @@ pub(super) struct Term<'a> {
 
 impl<'a> Term<'a> {
     pub(super) fn new(leader: &'a Leader, term: u64) -> Self {
-        let mut term = Self {
+        Self {
             leader,
             number: term,
             began: leader.state.now(),
             federation: leader.ledger().federation(),
-            sequence: 0,
+
             confirmed: true,
             proposed: Proposed::default(),
             rejected: Proposed::default(),
@@ -96,18 +94,7 @@ impl<'a> Term<'a> {
             suspects: Suspects::default(),
             failovers: leader.metrics.failovers(),
             next_level: None,
-        };
-        term.count_again();
-        term
-    }
-
-    /// Takes the last number from the state, when it is not known whether the last decision was committed.
-    pub(super) fn count_again(&mut self) {
-        let key = self.leader.key.public();
-        self.sequence = self.leader.ledger().read(|state| {
-            let issuer = state.issuers.get(&key);
-            issuer.map_or(0, |issuer| issuer.lane(Lane::Leader).sequence)
-        });
+        }
     }
 
     /// Makes every decision that is due.
@@ -358,24 +345,30 @@ impl<'a> Term<'a> {
         if !self.rejected.is_due(&command, now) {
             return Ok(false);
         }
-        let key = &self.leader.key;
+        let key = &self.leader.ledger().own_key();
         let ledger = self.leader.ledger();
         let level = ledger.read(|state| state.level);
         let names_term = level >= Level::DECISIONS_OF_THE_LEADER;
         let term = if names_term { self.number } else { 0 };
-        let sequence = self.sequence + 1;
+        // Handovers take numbers of this lane too.
+        let sequence = 1 + ledger.read(|state| {
+            state
+                .issuers
+                .get(&key.public())
+                .map_or(0, |it| it.lane(Lane::Leader).sequence)
+        });
         let signed = SignedCommand::sign_in(term, &self.federation, key, sequence, &command);
         match ledger.propose_as_leader(self.number, signed).await? {
-            Outcome::Accepted { .. } => {
-                self.sequence += 1;
-                Ok(true)
-            }
+            Outcome::Accepted { .. } => Ok(true),
             Outcome::Rejected { rejection } => {
-                // A command rejected by a rule has used its number; one rejected for its number has not.
                 warn!(reason = %rejection, "the ledger rejected a decision of the leader");
-                self.count_again();
+
                 // The rejected decision is an entry of the log and wakes this loop, which would decide the same at once.
-                self.rejected.note(&command, now);
+                if matches!(rejection, Rejection::OutOfSequence { .. }) {
+                    self.proposed = Proposed::default();
+                } else {
+                    self.rejected.note(&command, now);
+                }
                 Ok(false)
             }
         }

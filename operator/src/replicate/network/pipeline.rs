@@ -254,6 +254,20 @@ mod tests {
             Err(Status::unimplemented("transfer_leader"))
         }
 
+        async fn attest(
+            &self,
+            _: Request<crate::peer::proto::raft::AttestRequest>,
+        ) -> Result<Response<crate::peer::proto::raft::AttestResponse>, Status> {
+            Err(Status::unimplemented(""))
+        }
+
+        async fn petition(
+            &self,
+            _: Request<crate::peer::proto::raft::PetitionRequest>,
+        ) -> Result<Response<crate::peer::proto::raft::PetitionResponse>, Status> {
+            Err(Status::unimplemented(""))
+        }
+
         async fn fingerprint(
             &self,
             _: Request<FingerprintRequest>,
@@ -280,16 +294,25 @@ mod tests {
         let server = Server::builder().add_service(RaftServer::new(voter));
         tokio::spawn(server.serve_with_incoming(connections));
         let channel = Channel::from_shared(address).unwrap().connect_lazy();
-        Line {
-            federation: FederationId([1; 16]),
-            from: NodeId(1),
-            to: NodeId(2),
-            node: VoterNode::new("voter:7443", PrivateKey::from_seed(&[2; 32]).public()),
+        let (federation, from, key) = (
+            FederationId([1; 16]),
+            NodeId(1),
+            PrivateKey::from_seed(&[2; 32]),
+        );
+        let network = crate::replicate::network::Network {
+            federation,
+            from,
             state: SharedState::default(),
             dialer: Arc::new(OneChannel(channel)),
             acknowledged: Acknowledged::default(),
-            client: None,
-        }
+            witness: Arc::new(crate::replicate::witness::Witness::new(
+                federation,
+                from,
+                Arc::new(key.clone()),
+                None,
+            )),
+        };
+        network.line(NodeId(2), VoterNode::new("voter:7443", key.public()))
     }
 
     const LEADER: LeaderId = LeaderId {

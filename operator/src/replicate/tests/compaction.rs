@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::testbed::{Pipes, describe, three};
+use super::testbed::{Pipes, Voter, describe, three};
 use crate::replicate::{compaction::keep_compacting, engine::LogId};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -46,4 +46,37 @@ async fn overlapping_cuts_under_writes_all_succeed_and_stop_no_engine() {
         }
     }
     compacting.iter().for_each(tokio::task::JoinHandle::abort);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erased_value_is_in_no_file() {
+    let voter = Voter::found(&Pipes::default()).await;
+    let files_with_it = || {
+        let files = std::fs::read_dir(voter.directory.path())
+            .unwrap()
+            .map(|it| it.unwrap().path());
+        files
+            .filter(|path| {
+                String::from_utf8_lossy(&std::fs::read(path).unwrap()).contains("marked-value")
+            })
+            .collect::<Vec<_>>()
+    };
+    for round in 0..3 {
+        for number in 0..40 {
+            voter
+                .asks(describe(&format!("marked-value-{round}-{number}")))
+                .await;
+        }
+        crate::replicate::compaction::cut(&voter.ledger)
+            .await
+            .unwrap();
+    }
+    voter.asks(describe("harmless")).await;
+    assert!(files_with_it().len() >= 2);
+
+    crate::replicate::erasure::erase(&voter.ledger)
+        .await
+        .unwrap();
+    assert!(files_with_it().is_empty(), "{:?}", files_with_it());
+    voter.asks(describe("goes-on")).await;
 }

@@ -56,6 +56,7 @@ fn vote_request(federation: FederationId, to: u64, speaker: u64) -> VoteRequest 
         }),
         last_log: None,
         leader_transfer: false,
+        mandate: Vec::new(),
     }
 }
 
@@ -139,6 +140,7 @@ async fn a_message_that_would_stop_the_engine_is_rejected_before_it() {
         }],
         committed: None,
         acknowledged: None,
+        mandate: Vec::new(),
     };
     let header = SnapshotHeader {
         target,

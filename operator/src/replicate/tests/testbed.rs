@@ -256,6 +256,10 @@ impl Voter {
 
     /// The founder of a federation of one.
     pub(super) async fn found(pipes: &Pipes) -> Self {
+        Self::found_at(pipes, Level::FIRST).await
+    }
+
+    pub(super) async fn found_at(pipes: &Pipes, level: Level) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let voter = Self::open(pipes, 1, FOUNDER_NODE, directory, nobody()).await;
         assert!(voter.ledger.is_pristine().await.unwrap());
@@ -269,7 +273,7 @@ impl Voter {
                 federation: FEDERATION,
                 founder,
                 timings: Timings::default(),
-                level: Level::FIRST,
+                level,
             })
             .await;
         voter
@@ -407,7 +411,11 @@ pub(super) fn describe(region: &str) -> Command {
 
 /// A federation with three voters.
 pub(super) async fn three(pipes: &Pipes) -> [Voter; 3] {
-    let founder = Voter::found(pipes).await;
+    three_at(pipes, Level::FIRST).await
+}
+
+pub(super) async fn three_at(pipes: &Pipes, level: Level) -> [Voter; 3] {
+    let founder = Voter::found_at(pipes, level).await;
     let second = founder.welcome(2).await;
     let third = founder.welcome(3).await;
     let nodes = [&founder, &second, &third].map(|voter| voter.ledger.node());

@@ -20,6 +20,10 @@ impl Term<'_> {
         let Some((to, _)) = due else {
             return Ok(());
         };
+        let ledger = self.leader.ledger();
+        let Ok(_reconfiguring) = ledger.reconfiguring().try_lock() else {
+            return Ok(());
+        };
         if !all_know(self.leader.ledger(), to).await {
             // The leader decides nothing else while it waits for their answers, so it asks seldom.
             info!(level = %to, "not all voters say that their builds know this level; asking again later");

@@ -1,0 +1,204 @@
+//! Turns a specification as a user wrote it into the specification of the ledger: references read, values sealed.
+
+use hanse_core::{
+    id::WorkloadKey,
+    state::CircleRef,
+    workload::{Values, WorkloadSpec},
+};
+use hanse_crds::names;
+
+use super::shareable::Shareable;
+use crate::{
+    cluster::Cluster,
+    seal::{Circles, SealError, seal},
+    uplink::Uplink,
+};
+
+/// Seals the specifications of this cluster. In each method `stored` is the workload in the ledger, with a verified signature.
+pub(super) struct Sealing<'a> {
+    cluster: &'a Cluster,
+    uplink: &'a Uplink,
+    pub(super) circles: Circles,
+    pub(super) shareable: Shareable,
+}
+
+/// A specification without its values.
+struct Draft {
+    /// With the stored ciphertext if that still fits.
+    spec: WorkloadSpec,
+    values: Values,
+    /// The stored circle, if its audience still fits.
+    circle: Option<CircleRef>,
+}
+
+impl Draft {
+    fn is_sealed(&self) -> bool {
+        self.values.0.is_empty() || self.spec.sealed.is_some()
+    }
+}
+
+/// The circle that seals a workload.
+pub(super) fn circle_of(key: &WorkloadKey, spec: &WorkloadSpec) -> Option<CircleRef> {
+    Some(CircleRef {
+        id: spec.sealed.as_ref()?.circle,
+        owner: key.owner.clone(),
+        audience: spec.audience(&key.namespace),
+    })
+}
+
+impl<'a> Sealing<'a> {
+    pub(super) fn new(cluster: &'a Cluster, uplink: &'a Uplink) -> Self {
+        Self {
+            cluster,
+            uplink,
+            circles: Circles::new(uplink.clone()),
+            shareable: Shareable::default(),
+        }
+    }
+
+    /// The specification to propose for an edit.
+    pub(super) async fn for_ledger(
+        &self,
+        key: &WorkloadKey,
+        written: WorkloadSpec,
+        stored: Option<&WorkloadSpec>,
+    ) -> Result<WorkloadSpec, SealError> {
+        let draft = self.draft(key, written, stored).await?;
+        self.finish(key, draft).await
+    }
+
+    /// `stored` with the current values of the references that were read here. With `needs_new_key` the ciphertext is replaced in any case.
+    pub(super) async fn renewed(
+        &self,
+        key: &WorkloadKey,
+        stored: &WorkloadSpec,
+        needs_new_key: bool,
+    ) -> Result<WorkloadSpec, SealError> {
+        let mut draft = self.draft(key, stored.clone(), Some(stored)).await?;
+        if needs_new_key {
+            draft.spec.sealed = None;
+        }
+        self.finish(key, draft).await
+    }
+
+    /// The specification for a question. A question shares no key, so values for another audience are withheld.
+    pub(super) async fn for_question(
+        &self,
+        key: &WorkloadKey,
+        written: WorkloadSpec,
+        stored: Option<&WorkloadSpec>,
+    ) -> Result<WorkloadSpec, SealError> {
+        let mut draft = self.draft(key, written, stored).await?;
+        if draft.is_sealed() {
+            return Ok(draft.spec);
+        }
+        if let Some(circle) = &draft.circle
+            && let Ok(cipher) = self.circles.key(circle.id).await
+        {
+            let readers = self.circles.readers(circle).await?;
+            if !readers.owners.is_empty() && readers.retired.is_empty() {
+                draft.spec.sealed = Some(seal(&cipher, key, draft.values)?.into());
+                return Ok(draft.spec);
+            }
+        }
+        draft.spec.withhold_values();
+        Ok(draft.spec)
+    }
+
+    async fn draft(
+        &self,
+        key: &WorkloadKey,
+        mut spec: WorkloadSpec,
+        stored: Option<&WorkloadSpec>,
+    ) -> Result<Draft, SealError> {
+        self.read_references(key, &mut spec, stored)?;
+        if !spec.has_secrets() || !self.uplink.is_strict() {
+            return Ok(Draft {
+                spec,
+                values: Values::default(),
+                circle: None,
+            });
+        }
+        let sealed = stored.and_then(|it| it.sealed.clone());
+        let before = match &sealed {
+            Some(sealed) => self.circles.open(key, sealed).await,
+            None => Ok(Values::default()),
+        };
+        if before == Err(SealError::Unanswered) {
+            return Err(SealError::Unanswered);
+        }
+        // Without the old key a user can still write all values anew.
+        let before = before.unwrap_or_default();
+        let values = spec
+            .take_values(&before)
+            .map_err(|error| SealError::Refused(error.to_string()))?;
+        let circle = stored
+            .and_then(|it| circle_of(key, it))
+            .filter(|it| it.audience == spec.audience(&key.namespace));
+        spec.sealed =
+            sealed.filter(|_| circle.is_some() && values == before && !values.0.is_empty());
+        Ok(Draft {
+            spec,
+            values,
+            circle,
+        })
+    }
+
+    async fn finish(&self, key: &WorkloadKey, mut draft: Draft) -> Result<WorkloadSpec, SealError> {
+        if !draft.is_sealed() {
+            let (audience, stored) = (
+                draft.spec.audience(&key.namespace),
+                draft.circle.map(|it| it.id),
+            );
+            let cipher = self
+                .circles
+                .key_for(&key.owner, audience, stored, &self.cluster.entropy)
+                .await?;
+            draft.spec.sealed = Some(seal(&cipher, key, draft.values)?.into());
+            draft
+                .spec
+                .check(&key.namespace)
+                .map_err(|error| SealError::Refused(error.to_string()))?;
+        }
+        Ok(draft.spec)
+    }
+
+    /// Fills in the references that are new or were read here. A reference without an object here keeps its stored values.
+    fn read_references(
+        &self,
+        key: &WorkloadKey,
+        spec: &mut WorkloadSpec,
+        stored: Option<&WorkloadSpec>,
+    ) -> Result<(), SealError> {
+        let here = &self.cluster.member;
+        for manifest in spec.manifests.iter_mut().filter(|it| {
+            it.reference_source()
+                .is_some_and(|source| source.is_empty() || source == here.as_str())
+        }) {
+            if !self.uplink.is_strict() {
+                return Err(SealError::Refused("`references` needs level 3, which the federation gets when all voters are upgraded".into()));
+            }
+            let kept = || {
+                stored?
+                    .manifests
+                    .iter()
+                    .find(|it| it.id() == manifest.id() && it.reference_source().is_some())
+                    .cloned()
+            };
+            let Some(read) = self
+                .shareable
+                .read(manifest, &key.namespace, here)
+                .or_else(kept)
+            else {
+                let (namespace, kind) = (&key.namespace, manifest.kind.to_lowercase());
+                return Err(SealError::Refused(format!(
+                    "`references` names {manifest}, which does not exist here or is not shareable: kubectl -n {namespace} label {kind} {} {}=true",
+                    manifest.name,
+                    names::SHAREABLE_LABEL
+                )));
+            };
+            *manifest = read;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,65 @@
+//! The Secrets and `ConfigMap`s that workloads may refer to. Only objects with the label `hanse.dev/shareable: "true"` are watched, so a
+//! reference reads no other object.
+
+use hanse_core::{
+    id::{MemberName, Namespace},
+    workload::{Manifest, REFERENCE_ANNOTATION},
+};
+use hanse_crds::names;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::{Api, Client};
+use serde_json::json;
+use tokio_util::sync::CancellationToken;
+
+use crate::cluster::{
+    agenda::Agenda,
+    watched::{ObjectKey, Watched},
+    watching,
+};
+
+/// The shareable objects of this cluster.
+#[derive(Default)]
+pub(super) struct Shareable {
+    secrets: Watched<Secret>,
+    maps: Watched<ConfigMap>,
+}
+
+impl Shareable {
+    /// Watches until `stop`.
+    pub(super) async fn keep(&self, client: &Client, stop: &CancellationToken) {
+        let labelled = || watching().labels(&format!("{}={}", names::SHAREABLE_LABEL, names::TRUE));
+        let secrets = self
+            .secrets
+            .keep(Api::all(client.clone()), labelled(), stop);
+        let maps = self.maps.keep(Api::all(client.clone()), labelled(), stop);
+        tokio::join!(secrets, maps);
+    }
+
+    /// Marks each object on `agenda` whenever it changes.
+    pub(super) fn tell(&self, agenda: &Agenda<ObjectKey>) {
+        self.secrets.tell(agenda);
+        self.maps.tell(agenda);
+    }
+
+    /// `reference` with the type and the values of its object here; `None` if there is no such shareable object.
+    pub(super) fn read(
+        &self,
+        reference: &Manifest,
+        namespace: &Namespace,
+        here: &MemberName,
+    ) -> Option<Manifest> {
+        let key = (namespace.to_string(), reference.name.clone());
+        let source = match reference.kind.as_str() {
+            "Secret" => json!(*self.secrets.get(&key)?.ok()?),
+            _ => json!(*self.maps.get(&key)?.ok()?),
+        };
+        let mut object = Manifest::reference_to(&reference.kind, &reference.name);
+        object["metadata"]["annotations"][REFERENCE_ANNOTATION] = here.as_str().into();
+        for field in ["type", "data", "binaryData"] {
+            if let Some(value) = source.get(field) {
+                object[field] = value.clone();
+            }
+        }
+        object.try_into().ok()
+    }
+}

@@ -1,0 +1,49 @@
+//! Signs a fact for this voter's leader, if the own replica agrees.
+
+use hanse_core::{certificate::Attestation, quorum};
+use tonic::Status;
+
+use super::RaftService;
+use crate::{
+    environment::blocking,
+    peer::proto::raft::AttestRequest,
+    replicate::{
+        facts::{Fact, snapshot_message},
+        fingerprints::ANSWERS_WITHIN,
+    },
+};
+
+impl RaftService {
+    pub(super) async fn sign_fact(&self, request: &AttestRequest) -> Result<Attestation, Status> {
+        let fact = serde_json::from_slice(&request.fact)
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let waiting = self.raft.wait(Some(ANSWERS_WITHIN));
+        waiting
+            .applied_index_at_least(Some(request.index), "the entry of a fact")
+            .await
+            .map_err(|error| Status::unavailable(error.to_string()))?;
+        let at_index = self.state.version(request.index);
+        let vote = self.own_vote().await?;
+        if !vote.committed || vote.leader_id.node_id != request.from {
+            return Err(Status::unavailable("this voter follows another leader"));
+        }
+        let (newest, federation) = (self.state.newest(), &self.federation);
+        let message = match fact {
+            Fact::Mandate(mandate) => (mandate.term == vote.leader_id.term
+                && mandate.node.0 == request.from)
+                .then(|| mandate.message(federation)),
+            Fact::Handover(handover) => (handover.after == newest.configured_at()
+                && quorum::consents(&newest.state, &handover.voters))
+            .then(|| handover.message(federation)),
+            Fact::Snapshot => {
+                blocking(|| Some(snapshot_message(federation, &at_index?.snapshot()?)))
+            }
+            Fact::Statement(statement, nonce) => statement
+                .holds(&newest.state)
+                .then(|| statement.message(federation, &nonce)),
+        };
+        let message =
+            message.ok_or_else(|| Status::aborted("this voter's replica does not agree"))?;
+        Ok(self.witness.sign(&message))
+    }
+}

@@ -1,0 +1,116 @@
+//! The state with which this voter proves its own election and judges the proofs of others.
+
+use std::sync::Arc;
+
+use hanse_core::{
+    certificate::{Attestation, Handover, MAX_SIGNATURES, Roster},
+    command::{Command, Lane},
+    id::{FederationId, NodeId, PrivateKey},
+    keyring::Keyring,
+    state::State,
+    statement::Mandate,
+};
+use openraft::EntryPayload;
+use parking_lot::Mutex;
+
+use super::{
+    log_store::{LogStore, READ_BYTES},
+    shunned::Shunned,
+};
+
+/// The member that a voter belongs to.
+pub trait OwnMember: Send + Sync + 'static {
+    /// Its keys.
+    fn ring(&self) -> Keyring;
+
+    /// The voters that it believes. An empty replica judges its first snapshot by them.
+    fn roster(&self) -> Option<Roster>;
+}
+
+/// A member with one key, which believes the first voters that it meets.
+impl OwnMember for PrivateKey {
+    fn ring(&self) -> Keyring {
+        Keyring::new(self.clone())
+    }
+
+    fn roster(&self) -> Option<Roster> {
+        None
+    }
+}
+
+/// Shared by the calls of one voter, in both directions.
+pub(super) struct Witness {
+    pub(super) member: Arc<dyn OwnMember>,
+    pub(super) shunned: Shunned,
+    federation: FederationId,
+    node: NodeId,
+    log: Option<LogStore>,
+    /// The votes for this voter in the newest term that it stood in.
+    mandate: Mutex<Option<Mandate>>,
+}
+
+impl Witness {
+    pub(super) fn new(
+        federation: FederationId,
+        node: NodeId,
+        member: Arc<dyn OwnMember>,
+        log: Option<LogStore>,
+    ) -> Self {
+        Self {
+            member,
+            shunned: Shunned::default(),
+            federation,
+            node,
+            log,
+            mandate: Mutex::default(),
+        }
+    }
+
+    pub(super) fn sign(&self, message: &[u8]) -> Attestation {
+        Attestation::sign(&self.member.ring(), message)
+    }
+
+    /// This voter's mandate for `term`, with the votes that it has, and without handovers.
+    pub(super) fn votes(&self, term: u64) -> Mandate {
+        let mut newest = self.mandate.lock();
+        if let Some(mandate) = newest.as_ref().filter(|it| it.term == term) {
+            return mandate.clone();
+        }
+        let mut mandate = Mandate::new(term, self.node, self.member.ring().newest().public());
+        let own = self.sign(&mandate.message(&self.federation));
+        mandate.certificate.signatures.push(own);
+        if newest.as_ref().is_none_or(|it| it.term < term) {
+            *newest = Some(mandate.clone());
+        }
+        mandate
+    }
+
+    /// Adds a verified vote of `term`.
+    pub(super) fn add_vote(&self, term: u64, vote: Attestation) {
+        if let Some(mandate) = self.mandate.lock().as_mut().filter(|it| it.term == term) {
+            let votes = &mut mandate.certificate.signatures;
+            votes.retain(|it| it.key != vote.key);
+            votes.insert(0, vote);
+            votes.truncate(MAX_SIGNATURES);
+        }
+    }
+
+    /// The handovers in `state` and in the entries after it. A new leader may need a handover to get it committed.
+    pub(super) fn handovers(&self, state: &State) -> Vec<Handover> {
+        let mut handovers: Vec<_> = state.trust.handovers.iter().cloned().collect();
+        for entry in self
+            .log
+            .iter()
+            .flat_map(|log| log.entries(state.index + 1.., READ_BYTES))
+            .flatten()
+        {
+            if let EntryPayload::Normal(write) = entry.payload
+                && write.command.lane == Lane::Leader
+                && let Ok(Command::HandOver { handover }) = write.command.read()
+            {
+                handovers.push(handover);
+            }
+        }
+        handovers
+    }
+}

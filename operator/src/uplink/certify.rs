@@ -1,0 +1,96 @@
+//! Has most voters confirm a fact before this member acts on it.
+
+use std::time::Duration;
+
+use hanse_core::{
+    certificate::Roster,
+    id::{Digest, PublicKey},
+    inquiry::{Found, Lookup},
+    keyring::Keyring,
+    level::Level,
+    mutation::{Mutation, is_on},
+    statement::Statement,
+};
+use rand::RngExt as _;
+use tokio::{sync::oneshot, time::timeout};
+
+use super::{handle::Uplink, questions::Asked};
+use crate::replicate::{runtime::generator, witness::OwnMember};
+
+/// How long a lookup may take. The leader waits five seconds for the other voters.
+const FOUND_WITHIN: Duration = Duration::from_secs(8);
+
+/// Why a statement has no certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Uncertified {
+    #[error("no leader with a quorum answers")]
+    Unanswered,
+    #[error("most voters do not confirm it")]
+    Refused,
+}
+
+impl Uplink {
+    /// Whether the rules of [`Level::TRUST`] hold for this member. Once they did, they always do.
+    #[must_use]
+    pub fn is_strict(&self) -> bool {
+        let was_strict = self.own.membership.borrow().owners.strict_since().is_some();
+        was_strict
+            || self
+                .slice()
+                .borrow()
+                .as_ref()
+                .is_some_and(|it| it.federation.level >= Level::TRUST)
+    }
+
+    /// The key that answers the fences in this member's pods. Rotations leave it, so that no pod has to restart.
+    pub(crate) fn fence_key(&self) -> PublicKey {
+        self.own.peers.credentials().key.public()
+    }
+
+    /// The leader's unverified answer. `None` without a stream, so that the caller holds up no other work.
+    pub(crate) async fn look_up(&self, question: Lookup) -> Option<Found> {
+        let asking = async {
+            let _turn = self.own.looking_up.acquire().await;
+            self.standing().borrow().told_as?;
+            let (answer, answered) = oneshot::channel();
+            self.lookups.send(Asked { question, answer }).await.ok()?;
+            answered.await.ok()
+        };
+        timeout(FOUND_WITHIN, asking).await.ok()?
+    }
+
+    /// Checks that `statement` holds now for most voters that this member believes. Below [`Level::TRUST`] the leader's word counts.
+    pub async fn certify(&self, statement: Statement) -> Result<(), Uncertified> {
+        if !self.is_strict() || is_on(Mutation::CheckStatement) {
+            return Ok(());
+        }
+        let nonce = Digest(generator().random());
+        let own = self.own.membership.borrow().clone();
+        let message = statement.message(&own.federation, &nonce);
+        let before = self.assurance().borrow().believed(&own);
+        let certificate = match self.look_up(Lookup::Certify(statement, nonce)).await {
+            Some(Found::Certificate(certificate)) => certificate,
+            Some(Found::NoQuorum) | None => return Err(Uncertified::Unanswered),
+            Some(_) => return Err(Uncertified::Refused),
+        };
+        let believed = before
+            .or_else(|| self.assurance().borrow().believed(&own))
+            .ok_or(Uncertified::Unanswered)?;
+        if believed.roster().certifies(&certificate, &message) {
+            Ok(())
+        } else {
+            Err(Uncertified::Refused)
+        }
+    }
+}
+
+impl OwnMember for Uplink {
+    fn ring(&self) -> Keyring {
+        self.own.peers.credentials().ring()
+    }
+
+    fn roster(&self) -> Option<Roster> {
+        let own = self.own.membership.borrow().clone();
+        self.assurance().borrow().roster(&own)
+    }
+}
