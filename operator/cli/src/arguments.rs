@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use crate::{
     audit, backup, check, completion, connect, cordon, diff, drain, explain, failure::Failure,
     history, invite, members, outages, output::Streams, rebalance, recover, restore, revoke,
-    simulate, status, wrap,
+    rotate_key, simulate, status, vote, wrap,
 };
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, \
@@ -44,6 +44,10 @@ enum Command {
     Wrap(wrap::Wrap),
     Invite(invite::Invite),
     Revoke(revoke::Revoke),
+    Endorse(vote::Endorse),
+    Expel(vote::Expel),
+    Readmit(vote::Readmit),
+    RotateKey(rotate_key::RotateKey),
     Cordon(cordon::Cordon),
     Uncordon(cordon::Uncordon),
     Drain(drain::Drain),
@@ -94,6 +98,10 @@ impl Arguments {
             }
             Command::Backup(backup) => backup::run(client, of_operator, &backup, streams).await,
             Command::Restore(restore) => restore::run(client, of_operator, &restore, streams).await,
+            Command::Endorse(endorse) => vote::endorse(client, &endorse, streams).await,
+            Command::Expel(expel) => vote::expel(client, &expel, streams).await,
+            Command::Readmit(readmit) => vote::readmit(client, &readmit, streams).await,
+            Command::RotateKey(rotate) => rotate_key::run(client, &rotate, streams).await,
             Command::Recover(recover) => recover::run(client, &recover, streams).await,
             Command::Revoke(revoke) => revoke::run(client, of_operator, &revoke, streams).await,
         }

@@ -4,19 +4,20 @@ use std::{fmt::Debug, pin::pin, time::Duration};
 
 use futures::TryStreamExt;
 use hanse_crds::{
-    Condition, FederatedWorkload, Federation, Member,
+    Condition, FederatedWorkload, Federation, FederationStatus, Member,
     condition::{READY, REVOKED},
-    names::MIRRORED_LABEL,
+    names::{FEDERATION_NAME, MIRRORED_LABEL},
 };
 use http::{Request, header::DATE};
 use k8s_openapi::jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use kube::{
     Api, Client, Resource, ResourceExt,
-    api::{DeleteParams, ListParams},
+    api::{DeleteParams, ListParams, Patch, PatchParams},
     client::Body,
     runtime::watcher,
 };
 use serde::de::DeserializeOwned;
+use serde_json::json;
 use tokio::time::timeout;
 
 use crate::failure::{Asked, Failure};
@@ -32,6 +33,41 @@ pub(crate) const WORKLOADS: &str = "federatedworkloads.hanse.dev";
 pub(crate) async fn federation(client: &Client) -> Result<Federation, Failure> {
     let federations = list(Api::all(client.clone()), Asked::of("list", FEDERATIONS)).await?;
     federations.into_iter().next().ok_or(Failure::NoFederation)
+}
+
+/// The status of the federation, if it is at level 3, which `command` needs.
+pub(crate) async fn status_for(
+    client: &Client,
+    command: &str,
+) -> Result<FederationStatus, Failure> {
+    let status = federation(client).await?.status.unwrap_or_default();
+    if status.level >= Some(3) {
+        return Ok(status);
+    }
+    Err(Failure::Refused {
+        reason: format!(
+            "`{command}` needs level 3, which the federation gets an hour after all voters are upgraded"
+        ),
+    })
+}
+
+/// Sets or removes an annotation of the `Federation`.
+pub(crate) async fn annotate(
+    client: &Client,
+    name: &str,
+    value: Option<&str>,
+) -> Result<(), Failure> {
+    let api: Api<Federation> = Api::all(client.clone());
+    let (parameters, patch) = (
+        PatchParams::default(),
+        Patch::Merge(json!({"metadata": {"annotations": {name: value}}})),
+    );
+    answer(
+        Asked::of("patch", FEDERATIONS),
+        api.patch_metadata(FEDERATION_NAME, &parameters, &patch),
+    )
+    .await
+    .map(drop)
 }
 
 /// The time of the API server; that of this machine if it does not say.

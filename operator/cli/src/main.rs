@@ -7,6 +7,7 @@
 //!                           audit verify   objects ──► signatures ──► text
 //!                           invite   Secret  ──► operator ──► token
 //!                           revoke   annotation ──► operator ──► status
+//!                           endorse, expel, readmit, rotate-key   annotation ──► operator ──► status
 //!                           recover  annotation ──► operator ──► status
 //!                           backup   program in the operator's container ──► encrypted file; restore: the other way
 //!                           cordon, uncordon   spec ──► operator ──► condition
@@ -56,11 +57,13 @@ mod rebalance;
 mod recover;
 mod restore;
 mod revoke;
+mod rotate_key;
 mod simulate;
 mod status;
 mod table;
 #[cfg(test)]
 mod testing;
+mod vote;
 mod wrap;
 mod yaml;
 

@@ -6,10 +6,10 @@
 //!
 //! Nothing is changed by a question, and the `ConfigMap` is deleted however the command ends.
 
-use std::time::Duration;
+use std::{slice, time::Duration};
 
 use clap::Args;
-use hanse_core::inquiry::Answer;
+use hanse_core::{inquiry::Answer, workload::SEAL_ANNOTATION};
 use hanse_crds::{
     Question,
     names::{
@@ -17,11 +17,14 @@ use hanse_crds::{
         QUESTION_LABEL,
     },
 };
-use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
+use k8s_openapi::{
+    ByteString, api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta,
+};
 use kube::{Api, Client, ResourceExt, api::PostParams};
 use tokio::time::timeout;
 
 use crate::{
+    encryption,
     failure::{Asked, Failure},
     federation,
     output::Format,
@@ -86,9 +89,10 @@ pub(crate) async fn ask(
     question: &Question,
 ) -> Result<Answer, Failure> {
     let namespace = &asking.operator_namespace;
+    let request = encrypted(&client, question).await?;
     let maps: Api<ConfigMap> = Api::namespaced(client, namespace);
     let asked = Asked::of("create", CONFIG_MAPS).within(namespace);
-    let (parameters, request) = (PostParams::default(), request(question));
+    let parameters = PostParams::default();
     let name = federation::answer(asked, maps.create(&parameters, &request))
         .await?
         .name_any();
@@ -104,6 +108,40 @@ pub(crate) async fn ask(
         }),
         answer => Ok(answer),
     }
+}
+
+/// The request for `question`. Files of the user may hold Secrets, so they are encrypted to the operator if it has published a key.
+async fn encrypted(client: &Client, question: &Question) -> Result<ConfigMap, Failure> {
+    let mut map = request(question);
+    let objects = match question {
+        Question::Diff { workload } => slice::from_ref(workload),
+        Question::Simulate { objects, .. } => objects,
+        _ => &[],
+    };
+    let mut manifests = objects
+        .iter()
+        .filter_map(|it| it["spec"]["manifests"].as_array())
+        .flatten();
+    if !manifests.any(|it| {
+        it["kind"] == "Secret" || it["metadata"]["annotations"][SEAL_ANNOTATION] == "true"
+    }) {
+        return Ok(map);
+    }
+    if let Some(key) = federation::federation(client)
+        .await?
+        .status
+        .and_then(|it| it.question_key)
+    {
+        let key = encryption::recipient(&key).map_err(|why| Failure::Refused {
+            reason: format!("`status.questionKey` of the Federation {why}"),
+        })?;
+        let file = encryption::encrypt(&serde_json::to_vec(question).unwrap_or_default(), &[key])?;
+        (map.data, map.binary_data) = (
+            None,
+            Some([(QUESTION_KEY.to_owned(), ByteString(file))].into()),
+        );
+    }
+    Ok(map)
 }
 
 fn request(question: &Question) -> ConfigMap {

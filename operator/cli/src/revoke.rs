@@ -26,7 +26,8 @@ use crate::{
 
 /// Revoke a member for good: its name and its key cannot be used again.
 ///
-/// A member can be revoked by a member of the same owner and by the member that invited it. Its share of the workloads
+/// A member can be revoked by a member of the same owner and by the member that invited it. A voter of another owner
+/// takes `kubectl hanse expel`, unless this owner has most voters. Its share of the workloads
 /// is moved to other members.
 #[derive(Debug, Args)]
 pub(crate) struct Revoke {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use hanse_crds::{
     Condition, ConditionStatus, Federation, FederationRole, FederationStatus, Lease, Member,
-    Quorum, condition::VERIFIED,
+    OwnerRequest, Quorum, condition::VERIFIED,
 };
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
@@ -64,6 +64,9 @@ pub(super) struct FederationRow {
     /// How this member is told something else than most voters signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) contradiction: Option<String>,
+    /// The requests on which owners still vote.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) requests: Vec<OwnerRequest>,
 }
 
 impl FederationRow {
@@ -82,6 +85,7 @@ impl FederationRow {
             head,
             reported_time,
             conditions,
+            requests,
             ..
         } = federation.status.unwrap_or_default();
         let own = members.iter().find(|row| Some(row.name_any()) == member);
@@ -95,6 +99,7 @@ impl FederationRow {
         let reported = reported_time.map(|it| written.unwrap_or(it));
         let silent_since = reported.filter(|it| now.duration_since(it.0) > patience);
         Self {
+            requests,
             revoked: revocation(&conditions).map(|it| clean(&it.message)),
             contradiction: conditions.iter().find(denied).map(|it| clean(&it.message)),
             id,

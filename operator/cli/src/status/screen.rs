@@ -11,6 +11,7 @@ use super::{
 use crate::{
     prose::{ago, count, wrap},
     table::{Cell, Mood, Paint, Table},
+    vote::describe,
 };
 
 /// Explanations are broken at this many characters.
@@ -26,11 +27,25 @@ const MOST_HOSTS: usize = 4;
 pub(super) fn render(report: &Report, now: Timestamp, paint: Paint) -> String {
     [
         verdict(report, paint),
-        federation(&report.federation, paint),
+        federation(&report.federation, paint) + &requests(&report.federation),
         members(&report.members, &report.lost_members, now, paint),
         workloads(&report.workloads, paint),
     ]
     .join("\n")
+}
+
+fn requests(row: &FederationRow) -> String {
+    if row.requests.is_empty() {
+        return String::new();
+    }
+    format!(
+        "\nPending requests\n{}",
+        first_few(
+            row.requests
+                .iter()
+                .map(|it| wrap("  - ", &describe(it), WIDTH))
+        )
+    )
 }
 
 fn verdict(report: &Report, paint: Paint) -> String {
