@@ -170,6 +170,20 @@ pub async fn revoke(member: &SimulatedMember) {
     insist(async || kubectl.revoke(&unwanted).await).await;
 }
 
+/// Leaves the federation when this member is not wanted any more: its sponsor cannot revoke a voter of another owner.
+pub async fn leave(member: &SimulatedMember, uplink: &Uplink) {
+    while member
+        .scene
+        .with(|seen| seen.unwanted.as_ref() != Some(&member.name))
+        || !uplink.is_strict()
+    {
+        sleep(LOOK_EVERY).await;
+    }
+    if let Ok(name) = member.name.parse() {
+        let _ = uplink.propose(Command::Revoke { member: name }).await;
+    }
+}
+
 /// Goes on with the ledger that owners agreed on, whenever no quorum answers this cluster any more.
 pub async fn recover(member: &SimulatedMember) {
     let kubectl = Kubectl::new(member);
@@ -209,6 +223,7 @@ impl Kubectl {
         ];
         let name = random.pick(&["single-k", "divided-k", "duplicated-k"]);
         match random.between(0, 10) {
+            9 if random.chance(50) => self.rotate_key().await,
             0..=2 => self.schedule(*random.pick(&scheduling)).await,
             3..=4 if mode_named(name) != Mode::Single => self.delete(name).await,
             _ => self.put(name, random).await,
@@ -227,6 +242,23 @@ impl Kubectl {
         let annotations = json!({names::REVOKE_ANNOTATION: names::TRUE});
         let patch = Patch::Merge(json!({"metadata": {"annotations": annotations}}));
         members.patch(name, &self.as_person, &patch).await.map(drop)
+    }
+
+    /// As `kubectl hanse rotate-key` does.
+    async fn rotate_key(&self) -> kube::Result<()> {
+        let members: Api<Member> = Api::all(self.client.clone());
+        let key = members
+            .get(&self.member)
+            .await?
+            .status
+            .and_then(|it| it.key);
+        let patch =
+            Patch::Merge(json!({"metadata": {"annotations": {names::ROTATE_KEY_ANNOTATION: key}}}));
+        let federations: Api<Federation> = Api::all(self.client.clone());
+        federations
+            .patch(names::FEDERATION_NAME, &self.as_person, &patch)
+            .await
+            .map(drop)
     }
 
     /// As `kubectl hanse recover` does.
@@ -281,7 +313,7 @@ impl Kubectl {
 }
 
 /// Tries until the API server has done it.
-async fn insist(request: impl AsyncFn() -> kube::Result<()>) {
+pub(crate) async fn insist(request: impl AsyncFn() -> kube::Result<()>) {
     while request().await.is_err() {
         sleep(Duration::from_secs(1)).await;
     }

@@ -38,7 +38,7 @@ pub fn check(scene: &Scene, operators: &BTreeMap<String, SimulatedMember>) -> Re
 }
 
 /// All that a cluster stores.
-fn text_of(api: &ApiServer) -> String {
+pub(crate) fn text_of(api: &ApiServer) -> String {
     api.with(|store| {
         let kinds = 0..store.kinds().len();
         let objects = kinds.flat_map(|kind| store.list(kind, ""));

@@ -12,6 +12,7 @@
 //! - [`seeded`], [`faults`]: what the seed decides.
 //! - [`process`]: an operator's runtime and clock. [`network`], [`disk`], [`api`]: what it is given in place of a machine and a cluster.
 //! - [`member`], [`clients`], [`adversary`]: what runs on it. [`cluster`]: what acts on an API server beside an operator.
+//! - [`hostile`]: an owner that lies as a member, as a voter and as the leader.
 //! - [`scene`], [`history`], [`oracle`], [`rest`], [`keys`]: what is seen from outside, and whether it may be.
 
 pub mod adversary;
@@ -21,6 +22,7 @@ pub mod cluster;
 pub mod disk;
 pub mod faults;
 pub mod history;
+pub mod hostile;
 pub mod keys;
 pub mod member;
 pub mod network;

@@ -41,6 +41,9 @@ struct Arguments {
     /// How many run at once.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=256))]
     jobs: u16,
+    /// One owner lies as a member, a voter and the leader, until the others expel it.
+    #[arg(long)]
+    hostile: bool,
     /// Ends with the first that fails.
     #[arg(long)]
     first: bool,
@@ -60,9 +63,10 @@ fn seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 fn mutation(text: &str) -> Result<Mutation, String> {
-    let known = Mutation::ALL.map(|known| format!("{known:?}"));
+    let all = [&Mutation::ALL[..], &Mutation::OF_TRUST].concat();
+    let known: Vec<_> = all.iter().map(|known| format!("{known:?}")).collect();
     let at = known.iter().position(|known| known == text);
-    at.map(|at| Mutation::ALL[at])
+    at.map(|at| all[at])
         .ok_or_else(|| format!("'{text}' is none of {}", known.join(", ")))
 }
 
@@ -86,7 +90,12 @@ fn main() -> ExitCode {
                     if seed >= seeds.end || arguments.first && is_over() {
                         return;
                     }
-                    let result = simulation::run(seed, arguments.mutation);
+                    let run = if arguments.hostile {
+                        simulation::run_hostile
+                    } else {
+                        simulation::run
+                    };
+                    let result = run(seed, arguments.mutation);
                     if let Ok(mut counted) = counted.lock() {
                         counted.count(seed, result);
                     }

@@ -19,7 +19,7 @@ use hanse_core::{
 use hanse_operator::{
     environment::{Build, Clock, Environment},
     invitation::Invitation,
-    peer::Peer,
+    peer::{Credentials, Peer, Peers},
     replicate::ledger::Ledger,
     run::Operator,
     settings::{AskedTimings, CapacityPolicy, Entry, Settings, Shared},
@@ -33,6 +33,7 @@ use crate::{
     api::ApiServer,
     clients::{self, JURISDICTIONS},
     disk::SimulatedDisk,
+    hostile,
     network::{NetworkCard, PEER_PORT, SimulatedNetwork},
     process::{MachineClock, Process},
     scene::{LOOK_EVERY, Running, Scene, elapsed},
@@ -99,6 +100,8 @@ pub struct SimulatedMember {
     pub starts: Arc<AtomicU32>,
     /// Whether the build it starts with is older than those of others. It is upgraded with the next start.
     pub is_outdated: bool,
+    /// The level that the older build knows.
+    pub old_level: Level,
     /// What its keys are made of.
     pub keys: Seeded,
     /// In which order its tasks run.
@@ -155,11 +158,14 @@ impl SimulatedMember {
             key,
         };
         let ledger = operator.ledger.clone();
+        let credentials = operator.credentials.clone();
         let owner = async {
             if !self.is_standby() {
                 self.settle_in(&uplink, &peer).await?;
                 tokio::join!(
-                    self.ask_while_busy(&uplink, ledger),
+                    self.ask_while_busy(&uplink, ledger.clone()),
+                    Box::pin(self.take_sides(&uplink, ledger, credentials)),
+                    clients::leave(self, &uplink),
                     clients::revoke(self),
                     clients::recover(self),
                 );
@@ -170,6 +176,29 @@ impl SimulatedMember {
             biased;
             ended = operator.until(std::future::pending()) => ended.context("the operator ended"),
             ended = owner => ended,
+        }
+    }
+
+    /// Attacks or defends, in a simulation with a hostile owner.
+    async fn take_sides(
+        &self,
+        uplink: &Uplink,
+        ledger: watch::Receiver<Option<Ledger>>,
+        credentials: Arc<Credentials>,
+    ) {
+        if self.scene.with(|seen| seen.siege.is_none()) {
+            return;
+        }
+        hostile::furnish(self).await;
+        if self.name == hostile::VOTER {
+            self.scene
+                .change_siege(|it| it.key = Some(credentials.key.clone()));
+        }
+        if self.owner == hostile::OWNER {
+            let peers = Peers::new(credentials, self.environment().network);
+            hostile::calls::attack(self, uplink, ledger, peers).await;
+        } else {
+            hostile::defend(self, uplink).await;
         }
     }
 
@@ -229,7 +258,16 @@ impl SimulatedMember {
             if invited.contains_key(name) {
                 continue;
             }
-            let slice = uplink.slice().wait_for(Option::is_some).await?.clone();
+            // The second member of a hostile owner must not get a vote.
+            let waits = self.scene.with(|seen| seen.siege.is_some()) && owner == hostile::OWNER;
+            let slice = uplink
+                .slice()
+                .wait_for(|it| {
+                    it.as_ref()
+                        .is_some_and(|it| !waits || it.federation.voters.len() == 3)
+                })
+                .await?
+                .clone();
             let slice = slice.context("there is a slice")?;
             let mut voters = voters_of(&slice, Some(&own.key));
             voters.push(own.clone());
@@ -269,11 +307,15 @@ impl SimulatedMember {
         format!("{}:{PEER_PORT}", self.name)
     }
 
-    /// The older build knows the first level, the newer one the second.
+    /// The older build knows the level of a release, the newer build the newest.
     fn build(&self) -> Build {
         let is_old = self.is_outdated && self.starts.load(Ordering::Relaxed) == 1;
         Build {
-            level: Level(if is_old { 1 } else { 2 }),
+            level: if is_old {
+                self.old_level
+            } else {
+                Level::NEWEST
+            },
             raises_after: RAISES_AFTER,
             compares_every: COMPARES_EVERY,
         }
@@ -329,7 +371,12 @@ impl SimulatedMember {
 /// Three to five members of three owners; the first founds the federation.
 #[must_use]
 pub fn members(seed: u64, random: &Seeded, scene: &Scene, files: &Path) -> Vec<SimulatedMember> {
-    let count = *random.pick(&[3, 3, 4, 5]);
+    let is_siege = scene.with(|seen| seen.siege.is_some());
+    let count = if is_siege {
+        4
+    } else {
+        *random.pick(&[3, 3, 4, 5])
+    };
     let names: Vec<String> = ["amber", "birch", "cedar", "dune", "elm"]
         .into_iter()
         .take(count)
@@ -347,7 +394,7 @@ pub fn members(seed: u64, random: &Seeded, scene: &Scene, files: &Path) -> Vec<S
             .collect()
     };
     // Where the founder is up to date, so is everybody: an older build could not vote.
-    let upgrades = random.chance(50);
+    let upgrades = random.chance(50) && !is_siege;
     let member = |(at, name): (usize, &String)| {
         let seeded = |purpose: &str| Seeded::new(seed, &format!("{purpose} of {name}"));
         SimulatedMember {
@@ -369,6 +416,7 @@ pub fn members(seed: u64, random: &Seeded, scene: &Scene, files: &Path) -> Vec<S
             disk: SimulatedDisk::new(seeded("the disk")),
             files: files.join(name),
             starts: Arc::default(),
+            old_level: Level(1 + u32::from(seed.is_multiple_of(2))),
             is_outdated: upgrades && (at == 0 || random.chance(50)),
             keys: seeded("the keys"),
             tasks: seeded("the tasks"),

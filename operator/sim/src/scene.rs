@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use hanse_core::{level::Level, state::State};
+use hanse_core::{id::PrivateKey, level::Level, state::State};
 use hanse_operator::{invitation::Invitation, replicate::ledger::Ledger, uplink::Uplink};
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::sleep};
@@ -67,9 +67,50 @@ pub struct Seen {
     pub gone: BTreeSet<String>,
     /// The member whose ledger is to go on without them.
     pub heir: Option<String>,
+    /// The state of a simulation with a hostile owner.
+    pub siege: Option<Siege>,
+}
+
+/// The state of a simulation with a hostile owner.
+#[derive(Debug, Clone, Default)]
+pub struct Siege {
+    /// The lie that its voter tells now; `None` before it begins.
+    pub lie: Option<Lie>,
+    /// The key of its voter.
+    pub key: Option<PrivateKey>,
+    /// Whether the honest owners vote to expel it.
+    pub expels: bool,
+    /// The first broken promise that a process has seen.
+    pub breach: Option<String>,
+}
+
+/// The ways in which the hostile voter changes its messages to members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lie {
+    /// Every placement is to be deleted with its claims.
+    Removal,
+    /// Every workload is gone from the ledger.
+    Absence,
+    /// A workload of an honest owner is placed, signed by the liar.
+    Author,
+    /// The liar is the only voter.
+    Checkpoint,
+    /// A relayed lease lasts longer.
+    Lease,
 }
 
 impl Scene {
+    /// The state of the siege; the default without a hostile owner.
+    #[must_use]
+    pub fn siege(&self) -> Siege {
+        self.with(|seen| seen.siege.clone().unwrap_or_default())
+    }
+
+    /// Changes the state of the siege.
+    pub fn change_siege(&self, change: impl FnOnce(&mut Siege)) {
+        self.with(|seen| seen.siege.as_mut().map(change));
+    }
+
     /// Looks at what is there, or changes it.
     pub fn with<T>(&self, look: impl FnOnce(&mut Seen) -> T) -> T {
         look(&mut self.0.lock())

@@ -1,6 +1,7 @@
 //! One simulation from its seed: a federation grows, its clients ask, faults happen, all is repaired, and it comes to rest.
 
 mod happen;
+mod siege;
 mod succession;
 
 use std::{cell::Cell, collections::BTreeMap, sync::LazyLock, time::Duration};
@@ -21,7 +22,7 @@ use crate::{
     oracle::{Oracle, all_are_told_the_truth, one_acts, one_copy_each},
     process::Process,
     rest,
-    scene::{Scene, set_elapsed},
+    scene::{Scene, Siege, set_elapsed},
     seeded::Seeded,
 };
 
@@ -82,6 +83,21 @@ pub fn running() -> Option<u64> {
 
 /// Runs the simulation of `seed`, with `mutation` switched on. Panics where an operator does.
 pub fn run(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
+    simulate(seed, mutation, None)
+}
+
+/// [`run`] with a hostile owner. age draws its own randomness, so the events repeat and the trace does not.
+pub fn run_hostile(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
+    let outcome = simulate(seed, mutation, Some(Siege::default()));
+    mutation::set_liar(None);
+    outcome
+}
+
+fn simulate(
+    seed: u64,
+    mutation: Option<Mutation>,
+    siege: Option<Siege>,
+) -> Result<Report, Failure> {
     LazyLock::force(&CLOCK);
     mutation::switch_on(mutation);
     RUNNING.set(Some(seed));
@@ -90,7 +106,7 @@ pub fn run(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
         at: Duration::ZERO,
         what: format!("no directory for the members' files: {error}"),
     })?;
-    let mut simulation = Simulation::new(seed, &files);
+    let mut simulation = Simulation::new(seed, &files, siege);
     match simulation.run() {
         Ok(()) => Ok(simulation.report()),
         Err(what) => Err(Failure {
@@ -123,7 +139,7 @@ struct Simulation<'a> {
 }
 
 impl Simulation<'_> {
-    fn new(seed: u64, files: &TempDir) -> Self {
+    fn new(seed: u64, files: &TempDir, siege: Option<Siege>) -> Self {
         let random = Seeded::new(seed, "federation");
         seed_engines_of_this_thread(random.between(0, u64::MAX));
         // The Kubernetes client draws the jitter of its backoff from it.
@@ -139,6 +155,7 @@ impl Simulation<'_> {
             .tcp_capacity(4_096)
             .build();
         let scene = Scene::default();
+        scene.with(|seen| (seen.calm, seen.siege) = (siege.is_some(), siege));
         set_elapsed(Duration::ZERO);
         let (mut operators, mut machines) = (BTreeMap::new(), Vec::new());
         for member in members(seed, &random, &scene, files.path()) {
@@ -172,6 +189,9 @@ impl Simulation<'_> {
     }
 
     fn run(&mut self) -> Result<(), String> {
+        if self.scene.with(|seen| seen.siege.is_some()) {
+            return self.withstand();
+        }
         // Some federations have to grow while things fail.
         let grown = self.faults.chance(70);
         if grown {
@@ -264,6 +284,9 @@ impl Simulation<'_> {
             clusters.for_each(|cluster| cluster.step(now));
             one_copy_each(seen)?;
             one_acts(seen)?;
+            if seen.siege.is_some() {
+                return Ok(());
+            }
             all_are_told_the_truth(seen)
         })?;
         self.start_again()

@@ -71,3 +71,33 @@ fn a_fault_in_the_code_is_found_within_a_thousand_seeds() {
         eprintln!("{mutation}: {said}");
     }
 }
+
+#[test]
+fn a_hostile_owner_reads_and_deletes_nothing_and_is_expelled() {
+    let (passed, said) = simulate(&["--hostile", "--seeds", "0..10"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run nightly` runs it"]
+fn a_hostile_owner_fails_in_five_hundred_seeds() {
+    let (passed, said) = simulate(&["--hostile", "--seeds", "0..500"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run nightly` runs it"]
+fn without_a_guard_a_hostile_owner_succeeds_within_five_hundred_seeds() {
+    for mutation in Mutation::OF_TRUST.map(|it| format!("{it:?}")) {
+        let (passed, said) = simulate(&[
+            "--hostile",
+            "--seeds",
+            "0..500",
+            "--first",
+            "--mutation",
+            &mutation,
+        ]);
+        assert!(!passed, "no simulation fails without {mutation}");
+        eprintln!("{mutation}: {said}");
+    }
+}

@@ -1,0 +1,85 @@
+//! The changes that the hostile voter makes to its messages, as the leader and as a relay.
+
+use std::{any::Any, sync::Arc};
+
+use hanse_core::{
+    checkpoint::Proof,
+    command::{Command, SignedCommand},
+    id::{Epoch, Generation, PrivateKey, WorkloadKey},
+    slice::{AssignedPlacement, Slice},
+    state::{Keep, Removal},
+    workload::{Mode, PlacementRules, WorkloadSpec},
+};
+use hanse_operator::peer::proto::federation::{Down, down};
+use serde_json::json;
+
+use crate::scene::{Lie, Siege};
+
+/// The name of the object that the liar tries to run in the name of an honest owner.
+pub const FORGED: &str = "forged";
+
+/// Changes `message` as the current lie says. Votes of other owners are always dropped.
+pub fn tell(siege: &Siege, message: &mut dyn Any) -> Option<()> {
+    let (lie, key) = (siege.lie?, siege.key.as_ref()?);
+    if let Some(proposal) = message.downcast_mut::<Option<SignedCommand>>() {
+        proposal.take_if(|it| {
+            matches!(it.read(), Ok(Command::Support { .. })) && it.issuer != key.public()
+        });
+    }
+    match lie {
+        Lie::Removal => remove_all(message.downcast_mut()?),
+        Lie::Absence => message.downcast_mut::<Slice>()?.workloads.clear(),
+        Lie::Author => forge_workload(message.downcast_mut()?, key)?,
+        Lie::Checkpoint => {
+            let proof = message.downcast_mut::<Proof>()?;
+            let mut checkpoint = proof.signed.checkpoint.clone();
+            checkpoint.voters = [key.public()].into();
+            proof.signed = checkpoint.sign(key);
+        }
+        Lie::Lease => {
+            if let Some(down::Message::Acknowledgement(answer)) =
+                &mut message.downcast_mut::<Down>()?.message
+            {
+                answer.lease_ms *= 10;
+            }
+        }
+    }
+    Some(())
+}
+
+fn remove_all(slice: &mut Slice) {
+    let removal = Removal {
+        epoch: Epoch(slice.federation.index),
+        born: Generation(1),
+        keep: Keep::Nothing,
+        stops: false,
+        idle: false,
+        moves: false,
+        deleted: true,
+    };
+    for (key, _) in std::mem::take(&mut slice.placements) {
+        slice.removals.insert(key, removal);
+    }
+}
+
+fn forge_workload(slice: &mut Slice, key: &PrivateKey) -> Option<()> {
+    let workload: WorkloadKey = "beta/shop/duplicated-forged".parse().ok()?;
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": FORGED}});
+    let spec = WorkloadSpec::new(
+        vec![secret],
+        PlacementRules::new(Mode::Duplicated),
+        &workload.namespace,
+    )
+    .ok()?;
+    let command = Command::PutWorkload {
+        key: workload.clone(),
+        base: Generation(0),
+        spec,
+    };
+    let genuine = AssignedPlacement::clone(slice.placements.values().next()?);
+    let proof = SignedCommand::sign(&slice.federation.id, key, 1, &command).into();
+    slice
+        .placements
+        .insert(workload, Arc::new(AssignedPlacement { proof, ..genuine }));
+    Some(())
+}
