@@ -12,6 +12,8 @@ mod edits;
 mod isolation;
 #[path = "applications/neighbours.rs"]
 mod neighbours;
+#[path = "applications/secrets.rs"]
+mod secrets;
 
 use anyhow::{Result, ensure};
 use futures::{FutureExt as _, StreamExt as _, stream};
@@ -42,6 +44,7 @@ async fn public_applications_run_unchanged_and_keep_their_data() -> Result<()> {
         edits::a_refused_object_blocks_no_image_and_is_recreated_on_request(&fleet).boxed_local(),
         edits::a_file_has_the_same_effect_in_a_second_cluster(&fleet).boxed_local(),
         isolation::a_guest_gets_no_rights_of_its_host(&fleet).boxed_local(),
+        secrets::a_copy_has_no_value_and_can_be_edited(&fleet).boxed_local(),
         neighbours::injected_values_stay(&fleet).boxed_local(),
         neighbours::keda_is_divided_and_paused(&fleet).boxed_local(),
         neighbours::a_deleted_autoscaler_decides_nothing(&fleet).boxed_local(),

@@ -29,6 +29,7 @@ spec:
       owner: '*'
       namespaces: ['*']
       podSecurity: Privileged
+      noticePeriod: 1h
       kinds:
         - {group: apps, kind: Deployment}
         - {group: apps, kind: DaemonSet}

@@ -75,6 +75,8 @@ mod standby;
 mod surge;
 #[path = "testbed.rs"]
 mod testbed;
+#[path = "trust.rs"]
+mod trust;
 #[path = "unready.rs"]
 mod unready;
 #[path = "upgrade.rs"]

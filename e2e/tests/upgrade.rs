@@ -2,7 +2,7 @@
 //!
 //! With `RECORD_FIXTURES` set, a story writes the fixtures of its release (`e2e/releases`) instead of upgrading.
 
-use std::{collections::BTreeSet, env, fs};
+use std::{collections::BTreeSet, env, fs, time::Duration};
 
 use anyhow::{Result, ensure};
 use hanse_e2e::{
@@ -11,7 +11,10 @@ use hanse_e2e::{
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use crate::interface::interface_of;
+use crate::{
+    interface::interface_of,
+    trust::{MARK_64, is_under},
+};
 
 /// The founder, which hosts the workloads as a guest's.
 const HOST: &str = "riga";
@@ -53,6 +56,21 @@ async fn members_of_85c7827_are_upgraded_one_at_a_time_and_no_pod_restarts() -> 
         )
         .await?;
     fleet.await_ready(HOME, "web", "shop").await?;
+    let secret = format!(
+        "{{apiVersion: v1, kind: Secret, metadata: {{name: login}}, data: {{password: {MARK_64}}}}}"
+    );
+    fleet
+        .apply_yaml(
+            HOME,
+            &yaml::workload(
+                "login",
+                "shop",
+                "{require: {matchLabels: {own: amber}}}",
+                &[&secret],
+            ),
+        )
+        .await?;
+    fleet.await_ready(HOME, "login", "shop").await?;
     let before = pods(&fleet).await?;
     fleet.use_release(Release::current().await?);
     for member in MEMBERS {
@@ -65,6 +83,8 @@ async fn members_of_85c7827_are_upgraded_one_at_a_time_and_no_pod_restarts() -> 
         an_edit_reaches_every_host(&fleet, member).await?;
         assert_eq!(pods(&fleet).await?, before, "after the upgrade of {member}");
     }
+    old_secrets_are_sealed_and_erased(&mut fleet).await?;
+    assert_eq!(pods(&fleet).await?, before, "at level 3");
     objects_are_found_by_label_and_removed(&fleet).await?;
     fleet.end().await
 }
@@ -154,6 +174,55 @@ async fn the_chart_of_each_release_is_upgraded_with_its_values_and_takes_its_exa
         cluster.helm(&["uninstall", "hanse"]).await?;
     }
     fleet.end().await
+}
+
+async fn old_secrets_are_sealed_and_erased(fleet: &mut Fleet) -> Result<()> {
+    ensure!(
+        is_under(fleet.operator_of(HOST)?.data_dir()),
+        "the release stored no value in clear"
+    );
+    for member in MEMBERS {
+        fleet
+            .operator(member)?
+            .restart_with("--raise-level-after=1s")
+            .await?;
+        fleet.await_admission(member, member).await?;
+    }
+    await_condition(
+        "no volume and no copy has the value",
+        Duration::from_secs(90),
+        async || {
+            let events = fleet
+                .kubectl(
+                    HOME,
+                    &[
+                        "get",
+                        "events",
+                        "-n",
+                        "shop",
+                        "--field-selector=reason=RotateSecrets",
+                    ],
+                )
+                .await?;
+            ensure!(
+                events.contains("change their values"),
+                "no Event says to rotate"
+            );
+            let copy = fleet
+                .kubectl("bergen", &["get", "fwl/login", "-n", "shop", "-o", "yaml"])
+                .await?;
+            ensure!(!copy.contains(MARK_64), "the copy has it");
+            for member in MEMBERS {
+                ensure!(
+                    !is_under(fleet.operator_of(member)?.data_dir()),
+                    "{member} has it"
+                );
+            }
+            Ok(())
+        },
+    )
+    .await?;
+    fleet.await_ready(HOME, "login", "shop").await
 }
 
 /// Three members of two owners that run the release's examples.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use hanse_crds::{Federation, FederationStatus, Lease, Member, Quorum, names};
 use kube::Api;
 use tokio::{process::Command, time::timeout};
@@ -50,8 +50,35 @@ impl Fleet {
             let sponsor = of_owner.unwrap_or(founder).clone();
             let invitation = self.invite(&sponsor, &owner, &[]).await?;
             self.join(member, &invitation).await?;
+            self.endorse(member).await?;
         }
         self.await_quorum().await
+    }
+
+    /// Has the voters endorse the owner of a newcomer, if its invitation was not enough.
+    async fn endorse(&self, newcomer: &str) -> Result<()> {
+        let owner = &self.plan(newcomer)?.owner;
+        let status = await_condition(
+            format!("{newcomer} knows the voters"),
+            SETTLES_WITHIN,
+            async || {
+                let status = self.federation(newcomer).await?;
+                ensure!(!status.voters.is_empty(), "it knows none");
+                Ok(status)
+            },
+        )
+        .await?;
+        if status.requests.iter().any(|it| it.owner == *owner) {
+            let endorse = ["endorse", owner];
+            try_join_all(
+                status
+                    .voters
+                    .iter()
+                    .map(|voter| self.hanse(voter, &endorse)),
+            )
+            .await?;
+        }
+        Ok(())
     }
 
     /// Starts the operator of a member as the founder of a federation.

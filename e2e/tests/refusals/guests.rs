@@ -105,10 +105,11 @@ async fn a_revoked_host_ends_only_its_guests(fleet: &Fleet) -> Result<()> {
         .apply_yaml(HOST, &workload("app", "own", PINNED, &[CONFIG]))
         .await?;
     fleet.await_ready(HOST, "app", "own").await?;
-    let revoke = format!("{}={}", names::REVOKE_ANNOTATION, names::TRUE);
-    fleet
-        .kubectl("lubeck", &["annotate", "members.hanse.dev", HOST, &revoke])
-        .await?;
+    for voter in fleet.members().filter(|it| *it != HOST) {
+        fleet
+            .hanse(voter, &["expel", &fleet.plan(HOST)?.owner, "--yes"])
+            .await?;
+    }
     await_ended(fleet).await?;
     fleet
         .kubectl(HOST, &["get", "cm/config", "-n", "own"])
