@@ -433,6 +433,16 @@ spec:
                     maximum: 100000
                     minimum: 1
                     type: integer
+                  owners:
+                    description: 'The other owners that may host this workload, and so read its Secrets. `[]`: own clusters only. `*`: any owner that grants it, and with Secrets any such owner that is endorsed. Absent: the chart value `placement.defaultOwners`, or else `*`.'
+                    items:
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^(\*|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                      type: string
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
                   prefer:
                     description: 'Which members it goes to first, at most 4 rules; the first that tells two members apart decides, unless they have weights. The next best get what these have no room for. Nothing that runs moves because of it, and `spread` comes before it. Absent: it is shared out evenly.'
                     items:
@@ -839,6 +849,29 @@ spec:
                 maximum: 1000
                 minimum: -1000
                 type: integer
+              references:
+                description: Secrets and `ConfigMaps` of this namespace that every host gets a copy of, at most 32. Their values travel encrypted, and the copies follow each change.
+                items:
+                  description: 'An object in the namespace of the workload, with the label `hanse.dev/shareable: "true"`.'
+                  properties:
+                    kind:
+                      description: '`Secret` or `ConfigMap`.'
+                      enum:
+                      - Secret
+                      - ConfigMap
+                      type: string
+                    name:
+                      description: The name of the object, here and in every host.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                  required:
+                  - kind
+                  - name
+                  type: object
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
               suspend:
                 description: 'Stops everything that runs, in every host: nothing has replicas and no job starts. All objects stay where they are, and `false` starts everything again in the same hosts.'
                 type: boolean
@@ -1096,6 +1129,15 @@ spec:
                 maximum: 100000000
                 minimum: 0
                 type: integer
+              secretReaders:
+                description: 'The owners whose clusters can decrypt the Secrets of this workload, at most 1,000. Absent: it has no sealed values.'
+                items:
+                  maxLength: 63
+                  minLength: 1
+                  type: string
+                maxItems: 1000
+                type: array
+                x-kubernetes-list-type: atomic
               standbys:
                 description: The members that have its objects ready without running it, as `spec.failover.standby` asks.
                 items:

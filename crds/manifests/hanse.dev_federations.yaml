@@ -221,6 +221,10 @@ spec:
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
+              questionKey:
+                description: The public key of age to which `kubectl hanse` encrypts the files of `diff` and `simulate`.
+                maxLength: 4096
+                type: string
               quorum:
                 description: '`Healthy`: all voters vote. `Degraded`: a majority does, the others are in `silentVoters`. `Lost`: no majority is in contact, so that nothing can be decided; everything keeps running as last decided, except `Single` workloads, which stop when their host''s lease ends.'
                 enum:
@@ -232,6 +236,50 @@ spec:
                 description: When the operator of this cluster last wrote this, which it does every ten seconds at least. If it is older, all that Hanse shows in this cluster may be.
                 format: date-time
                 type: string
+              requests:
+                description: The requests to endorse, expel or readmit an owner that lack a majority, at most 64.
+                items:
+                  description: A request on which the owners vote.
+                  properties:
+                    action:
+                      description: '`endorse`, `expel` or `readmit`.'
+                      maxLength: 16
+                      minLength: 1
+                      type: string
+                    needed:
+                      description: 'How many supporters it needs: a majority of the owners that have a voter.'
+                      format: int32
+                      maximum: 16
+                      minimum: 0
+                      type: integer
+                    owner:
+                      description: The owner that the request is about.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    sponsor:
+                      description: 'For `readmit`: the member that may then invite the owner''s next cluster.'
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    supporters:
+                      default: []
+                      description: The voting owners that support the request.
+                      items:
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      maxItems: 16
+                      type: array
+                      x-kubernetes-list-type: atomic
+                  required:
+                  - action
+                  - needed
+                  - owner
+                  type: object
+                maxItems: 64
+                type: array
+                x-kubernetes-list-type: atomic
               role:
                 description: 'This operator''s part in the quorum. `Leader`: it plans. `Follower`: it votes. `Candidate`: it hears no leader and asks for votes. `Attached`: it does not vote and keeps a stream to a member that does.'
                 enum:

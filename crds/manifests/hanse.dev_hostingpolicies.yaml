@@ -40,7 +40,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: What other owners may run in this cluster. Without a grant nothing of theirs runs here; the owner's own workloads need none. Several policies add up. Deleting one moves away what only it had granted.
+        description: What other owners may run in this cluster. Without a grant nothing of theirs runs here; the owner's own workloads need none. Several policies add up. Deleting a policy ends the workloads that only it had granted.
         properties:
           spec:
             description: What other owners may run in this cluster.
@@ -50,6 +50,16 @@ spec:
                 items:
                   description: What one owner, or every owner, may run here.
                   properties:
+                    annotations:
+                      description: 'The annotation keys that Services, Ingresses, Gateways, routes and service accounts may have, at most 64. A trailing `*` makes a prefix, as in `prometheus.io/*`. `hanse.dev/*` and `helm.sh/*` are always allowed. Absent: all.'
+                      items:
+                        maxLength: 317
+                        minLength: 1
+                        pattern: ^[-A-Za-z0-9_./]*\*?$
+                        type: string
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: set
                     egress:
                       default: Public
                       description: 'Whom the pods in that namespace may reach, by a `NetworkPolicy`. `Public` (default): one another, DNS, and public addresses, but nothing else in this cluster and its private networks. `Any`: everything. Who may create a `NetworkPolicy` there can allow itself more, so do not grant that kind.'
@@ -57,6 +67,16 @@ spec:
                       - Public
                       - Any
                       type: string
+                    hostnames:
+                      description: 'The host names that Ingresses, Gateways, routes and external-dns annotations may claim, at most 64. `*.example.com` allows all names below `example.com`. A rule without a host name needs `*`. Empty: none. Absent: all.'
+                      items:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^(\*|(\*\.)?[a-z0-9]([-a-z0-9.]*[a-z0-9])?)$
+                        type: string
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: set
                     kinds:
                       description: The kinds of objects that may be created here, 1 to 64.
                       items:
@@ -84,6 +104,24 @@ spec:
                       - group
                       - kind
                       x-kubernetes-list-type: map
+                    maxLoadBalancers:
+                      description: 'The most Services of type `LoadBalancer` of each guest owner in this cluster. Absent: no limit.'
+                      format: int32
+                      maximum: 100000
+                      minimum: 0
+                      type: integer
+                    maxNamespaces:
+                      description: 'The most namespaces of each guest owner that may have workloads in this cluster. A namespace that already has workloads here stays when the limit is lowered. Absent: no limit.'
+                      format: int32
+                      maximum: 100000
+                      minimum: 0
+                      type: integer
+                    maxNodePorts:
+                      description: 'The most node ports of each guest owner in this cluster, including the node ports of load balancers. Absent: no limit.'
+                      format: int32
+                      maximum: 100000
+                      minimum: 0
+                      type: integer
                     name:
                       description: The name of this grant, unique in its policy; its line in the status has the same. Grants without a name appear there as `grant-1`, `grant-2` and so on.
                       maxLength: 63
@@ -107,6 +145,11 @@ spec:
                       minItems: 1
                       type: array
                       x-kubernetes-list-type: set
+                    noticePeriod:
+                      description: How long a workload may run on after this grant is withdrawn or this member is revoked, such as `0s`, `10m` or `24h`. Then its objects are deleted, and its claims stay. Defaults to `60s`.
+                      maxLength: 6
+                      pattern: ^[0-9]{1,5}[smh]$
+                      type: string
                     owner:
                       description: The owner that is let in, or `*` for every owner of the federation.
                       maxLength: 63
@@ -121,6 +164,16 @@ spec:
                       - Baseline
                       - Privileged
                       type: string
+                    priorityClasses:
+                      description: 'The priority classes that pods may name, at most 64. Empty: none. Absent: all. Classes that start with `system-` are never allowed.'
+                      items:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: set
                     quota:
                       additionalProperties:
                         maxLength: 32
@@ -152,7 +205,7 @@ spec:
             description: What became of the policy.
             properties:
               conditions:
-                description: '`Published`: the ledger has what is granted, and the federation plans with it. What is granted is enforced here whether or not it is published.'
+                description: '`Published`: the ledger has what is granted, and the federation plans with it. What is granted is enforced here whether or not it is published. `Limited`: no grant leaves a limit open; otherwise the message lists the open limits.'
                 items:
                   description: One aspect of the state of an object, as last observed.
                   properties:

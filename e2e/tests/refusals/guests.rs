@@ -1,7 +1,6 @@
 //! A host limits and ends its guests. Runs last in the fleet of `federation.rs`, because it revokes the host.
 
 use anyhow::{Result, ensure};
-use hanse_crds::names;
 use hanse_e2e::{
     Fleet, SOON, await_condition,
     yaml::{deployment, workload},
