@@ -193,6 +193,10 @@ async fn join(
         sleep(JOIN_AGAIN_AFTER).await;
     };
     info!(federation = %invitation.federation, "joined");
+    let (succession, owners) = match invitation.anchor.clone() {
+        Some(anchor) => (anchor.succession, KnownOwners::anchored(anchor.checkpoint)),
+        None => (succession, KnownOwners::default()),
+    };
     Ok(Membership {
         federation: invitation.federation,
         name: settings.name.clone(),
@@ -203,7 +207,7 @@ async fn join(
         succession,
         heir: None,
         begun: None,
-        owners: KnownOwners::default(),
+        owners,
         cluster: None,
     })
 }

@@ -7,7 +7,11 @@
 use std::{fmt, str::FromStr};
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use hanse_core::id::{FederationId, OwnerName, PrivateKey};
+use hanse_core::{
+    checkpoint::SignedCheckpoint,
+    id::{FederationId, OwnerName, PrivateKey},
+    state::Succession,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::peer::Peer;
@@ -31,6 +35,17 @@ pub struct Invitation {
     pub expires_ms: u64,
     /// The voters to send the join request to, at least one.
     pub voters: Vec<Peer>,
+    /// `None` below level 3.
+    pub anchor: Option<Anchor>,
+}
+
+/// The ledger as the sponsor has verified it, so that the newcomer need not believe the first leader that it meets.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Anchor {
+    /// The ledger that the sponsor follows.
+    pub succession: Option<Succession>,
+    /// Its newest checkpoint, without the signatures.
+    pub checkpoint: Option<Box<SignedCheckpoint>>,
 }
 
 /// Why a text is not an invitation.
@@ -55,6 +70,8 @@ struct Written {
     seed: String,
     expires_ms: u64,
     voters: Vec<Peer>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    anchor: Option<Anchor>,
 }
 
 impl fmt::Display for Invitation {
@@ -66,6 +83,7 @@ impl fmt::Display for Invitation {
             key,
             expires_ms,
             voters,
+            anchor,
         } = self;
         let written = Written {
             v: 1,
@@ -74,6 +92,7 @@ impl fmt::Display for Invitation {
             seed: hex::encode(key.seed()),
             expires_ms: *expires_ms,
             voters: voters.clone(),
+            anchor: anchor.clone(),
         };
         let json = serde_json::to_vec(&written).map_err(|_| fmt::Error)?;
         write!(f, "{PREFIX}{}", URL_SAFE_NO_PAD.encode(json))
@@ -101,6 +120,7 @@ impl FromStr for Invitation {
             seed,
             expires_ms,
             voters,
+            anchor,
         } = serde_json::from_slice(&json).map_err(|error| damaged(&error))?;
         if v != 1 {
             return Err(ParseInvitationError::Version(v));
@@ -117,6 +137,7 @@ impl FromStr for Invitation {
             key: PrivateKey::from_seed(&bytes),
             expires_ms,
             voters,
+            anchor,
         })
     }
 }
@@ -133,6 +154,7 @@ mod tests {
 
     fn invitation() -> Invitation {
         Invitation {
+            anchor: None,
             federation: FederationId([1; 16]),
             owner: "acme".parse().unwrap(),
             key: PrivateKey::from_seed(&[7; 32]),

@@ -128,6 +128,7 @@ impl Member {
         let slice = self.until("there is a federation", |_| true).await;
         let expires_ms = Clock::system().now_ms() + 60 * 60 * 1_000;
         let invitation = Invitation {
+            anchor: None,
             federation: slice.federation.id,
             owner: owner.parse().unwrap(),
             key: PrivateKey::from_seed(&rand::random()),

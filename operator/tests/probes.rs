@@ -44,6 +44,7 @@ fn newcomer(data_dir: &std::path::Path) -> Settings {
         peer_address: None,
         admin_listen: free_address(),
         entry: Entry::Join(Invitation {
+            anchor: None,
             federation: FederationId([1; 16]),
             owner: "beta".parse().unwrap(),
             key: PrivateKey::from_seed(&[7; 32]),

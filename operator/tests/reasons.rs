@@ -44,9 +44,15 @@ fn section(title: &str) -> String {
 #[test]
 fn every_reason_of_an_event_is_explained() {
     let mut used = words(&read("src/ops/news.rs"), '"');
-    for module in ["src/ops/notify.rs", "src/observe/copy.rs"] {
+    for module in [
+        "src/ops/notify.rs",
+        "src/observe/copy.rs",
+        "src/observe/workloads/renew.rs",
+    ] {
         let text = read(module);
-        let is_other = |line: &&str| line.contains("action: ") || line.contains("kind: ");
+        let is_other = |line: &&str| {
+            line.contains("action: ") || line.contains("kind: ") || line.contains("complain(")
+        };
         let lines = text.lines().filter(|line| !is_other(line));
         used.extend(words(&lines.collect::<Vec<_>>().join("\n"), '"'));
     }
@@ -60,11 +66,16 @@ fn every_reason_of_an_event_is_explained() {
 fn every_reason_of_a_workloads_conditions_is_explained() {
     let mut used = words(&read("src/report/conditions.rs"), '"');
     used.extend(words(&read("src/report/workload.rs"), '"'));
-    for module in ["src/observe/round.rs", "src/observe/workloads.rs"] {
+    for module in [
+        "src/observe/round.rs",
+        "src/observe/workloads.rs",
+        "src/observe/workloads/proven.rs",
+    ] {
         let text = read(module);
         let lines = text.lines();
-        let problems =
-            lines.filter(|line| line.contains("problem(") || line.contains("reason: \""));
+        let problems = lines.filter(|line| {
+            line.contains("problem(") || line.contains("complain(") || line.contains("reason: \"")
+        });
         used.extend(words(&problems.collect::<Vec<_>>().join("\n"), '"'));
     }
     let section = section("## What the conditions say");

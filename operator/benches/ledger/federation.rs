@@ -113,6 +113,7 @@ impl Member {
     pub(crate) async fn invite_to(&self, voters: Vec<Peer>) -> Result<Invitation> {
         let slice = self.until(|_| true).await?;
         let invitation = Invitation {
+            anchor: None,
             federation: slice.federation.id,
             owner: self.settings.owner.clone(),
             key: PrivateKey::from_seed(&rand::random()),

@@ -194,6 +194,7 @@ fn issuers_only_count(before: &State, after: &State) -> Checked {
         let counts = after
             .issuers
             .get(member.map_or(key, |row| &row.key))
+            .or_else(|| after.issuers.get(key))
             .is_some_and(|later| {
                 issuer.member.sequence <= later.member.sequence
                     && issuer.leader.sequence <= later.leader.sequence

@@ -205,7 +205,7 @@ impl<'a> Seats<'a> {
         voters.clone()
     }
 
-    /// Whether an owner has most of the votes `after` and had not `before`. With fewer than three owners that cannot be avoided.
+    /// Whether an owner has most of the votes `after` and had not `before`. Of two owners either must have the majority, and then keeps it.
     fn hands_over_the_majority(&self, before: &BTreeSet<NodeId>, after: &BTreeSet<NodeId>) -> bool {
         let gainer = self
             .majority_owner(after)
@@ -216,7 +216,8 @@ impl<'a> Seats<'a> {
                 .map(|row| &row.owner)
                 .collect::<BTreeSet<_>>()
         };
-        self.level >= Level::TRUST && gainer.is_some() && owners().len() >= 3
+        let is_takeover = before.len() >= 3 && self.majority_owner(before).is_some();
+        self.level >= Level::TRUST && gainer.is_some() && (is_takeover || owners().len() >= 3)
     }
 
     fn majority_owner(&self, voters: &BTreeSet<NodeId>) -> Option<&OwnerName> {

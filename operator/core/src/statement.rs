@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::{
     certificate::Certificate,
     id::{
-        Digest, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey, Signature,
-        WorkloadKey,
+        Digest, Epoch, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey,
+        Signature, WorkloadKey,
     },
     state::{CircleRef, Removal, State},
 };
@@ -38,6 +38,12 @@ pub enum Statement {
         workload: WorkloadKey,
         host: MemberName,
         removal: Removal,
+    },
+    /// The current placement, standby or removal of `workload` in `host` has `epoch`.
+    Epoch {
+        workload: WorkloadKey,
+        host: MemberName,
+        epoch: Epoch,
     },
     /// The [`Readers`](crate::state::Readers) of `circle` have the hash `digest`.
     Readers {
@@ -80,6 +86,16 @@ impl Statement {
                 host,
                 removal,
             } => state.removals.get(workload, host) == Some(removal),
+            Self::Epoch {
+                workload,
+                host,
+                epoch,
+            } => [
+                state.placements.get(workload, host).map(|it| it.epoch),
+                state.prepared.get(workload, host).copied(),
+                state.removals.get(workload, host).map(|it| it.epoch),
+            ]
+            .contains(&Some(*epoch)),
             Self::Readers { circle, digest } => state
                 .readers(circle)
                 .is_some_and(|it| it.digest() == *digest),
@@ -111,7 +127,7 @@ impl Statement {
         match self {
             Self::Deleted { workload, .. } => is_of(&workload.owner),
             Self::Readers { circle, .. } => is_of(&circle.owner),
-            Self::Removal { host, .. } => host == asker,
+            Self::Removal { host, .. } | Self::Epoch { host, .. } => host == asker,
             // The asker of `Current` has the signed command already.
             Self::Current { .. }
             | Self::Author { .. }

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    checkpoint::SignedCheckpoint,
     command::{Command, SignedCommand, VerifyError, admission_message},
     id::{FederationId, MemberName, OwnerName, PublicKey},
     level::Level,
@@ -118,9 +119,22 @@ pub struct KnownOwners {
     /// The addresses of the voters, as most voters last certified them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub seats: BTreeMap<PublicKey, String>,
+    /// The checkpoint of the invitation, until this member has verified a later checkpoint.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anchor: Option<Box<SignedCheckpoint>>,
 }
 
 impl KnownOwners {
+    /// For a member that joins a federation at [`Level::TRUST`].
+    #[must_use]
+    pub fn anchored(anchor: Option<Box<SignedCheckpoint>>) -> Self {
+        Self {
+            strict_since: Some(0),
+            anchor,
+            ..Self::default()
+        }
+    }
+
     /// Whether it has met nobody.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -160,6 +174,7 @@ impl KnownOwners {
                     .insert(row.key);
             }
             self.keys = current;
+            self.anchor.take_if(|_| !self.seats.is_empty());
             return;
         }
         let met: BTreeSet<OwnerName> = if self.vouched {

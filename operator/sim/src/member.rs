@@ -273,6 +273,7 @@ impl SimulatedMember {
             voters.push(own.clone());
             let expires_ms = wall_clock().now_ms() + VALID_MS;
             let invitation = Invitation {
+                anchor: uplink.anchor(),
                 federation: slice.federation.id,
                 owner: owner.parse()?,
                 key: PrivateKey::from_seed(&self.keys.bytes()),

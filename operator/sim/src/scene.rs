@@ -91,6 +91,8 @@ pub enum Lie {
     Removal,
     /// Every workload is gone from the ledger.
     Absence,
+    /// Placements have an epoch that the ledger never reaches.
+    Epoch,
     /// A workload of an honest owner is placed, signed by the liar.
     Author,
     /// The liar is the only voter.

@@ -132,6 +132,7 @@ async fn answer(
     match uplink.propose(command).await.ok()? {
         Outcome::Rejected { rejection } => Some(Answer::Refused(rejection.to_string())),
         Outcome::Accepted { .. } => Some(Answer::Issued(Box::new(Invitation {
+            anchor: uplink.anchor(),
             federation: slice.federation.id,
             owner,
             key,

@@ -1,9 +1,9 @@
 //! Turns a specification as a user wrote it into the specification of the ledger: references read, values sealed.
 
 use hanse_core::{
-    id::WorkloadKey,
+    id::{MemberName, WorkloadKey},
     state::CircleRef,
-    workload::{Values, WorkloadSpec},
+    workload::{Manifest, Values, WorkloadSpec},
 };
 use hanse_crds::names;
 
@@ -163,6 +163,21 @@ impl<'a> Sealing<'a> {
         Ok(draft.spec)
     }
 
+    /// Whether another living member follows this reference. Two clusters that apply one file would otherwise take it from each other.
+    fn is_read_elsewhere(&self, reference: &Manifest) -> bool {
+        let source = reference
+            .reference_source()
+            .and_then(|it| it.parse::<MemberName>().ok())
+            .filter(|it| *it != self.cluster.member);
+        let slice = self.uplink.slice().borrow().clone();
+        source.zip(slice).is_some_and(|(source, slice)| {
+            slice
+                .members
+                .get(&source)
+                .is_some_and(|row| row.lease.is_held())
+        })
+    }
+
     /// Fills in the references that are new or were read here. A reference without an object here keeps its stored values.
     fn read_references(
         &self,
@@ -185,9 +200,9 @@ impl<'a> Sealing<'a> {
                     .find(|it| it.id() == manifest.id() && it.reference_source().is_some())
                     .cloned()
             };
-            let Some(read) = self
-                .shareable
-                .read(manifest, &key.namespace, here)
+            let Some(read) = kept()
+                .filter(|it| self.is_read_elsewhere(it))
+                .or_else(|| self.shareable.read(manifest, &key.namespace, here))
                 .or_else(kept)
             else {
                 let (namespace, kind) = (&key.namespace, manifest.kind.to_lowercase());

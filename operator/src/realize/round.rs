@@ -38,6 +38,7 @@ use super::{
 use crate::{
     cluster::{CallError, agenda::Next},
     seal::SealError,
+    uplink::Uncertified,
 };
 
 /// How soon a confirmation is sent again while no uplink is attached, and what stops with the lease is looked at again while that is over.
@@ -70,6 +71,13 @@ impl Host {
             }
             return Next::Retry;
         }
+        if let Some(epoch) = placement
+            .map(|it| it.epoch)
+            .or_else(|| removal.map(|it| it.epoch))
+            && !self.undo_forged_epoch(&slice, &key, epoch).await
+        {
+            return Next::Retry;
+        }
         match (placement, removal) {
             (Some(placement), _) => Box::pin(self.realize(&slice, &key, placement)).await,
             (None, Some(removal)) => self.remove(&key, *removal).await,
@@ -79,6 +87,30 @@ impl Host {
                 Next::Done
             }
         }
+    }
+
+    /// Lowers the applied epoch to `epoch` if most voters confirm it: an earlier leader made the higher epoch up. `false` without an answer.
+    async fn undo_forged_epoch(&self, slice: &Slice, key: &WorkloadKey, epoch: Epoch) -> bool {
+        let applied = self
+            .inventories
+            .lock()
+            .get(key)
+            .map(|it| it.epoch_in(&slice.federation.id));
+        if applied <= Some(epoch) || !self.uplink.is_strict() {
+            return true;
+        }
+        let statement = Statement::Epoch {
+            workload: key.clone(),
+            host: self.cluster.member.clone(),
+            epoch,
+        };
+        let certified = self.uplink.certify(statement).await;
+        if certified.is_ok()
+            && let Some(inventory) = self.inventories.lock().get_mut(key)
+        {
+            inventory.epoch = epoch;
+        }
+        certified != Err(Uncertified::Unanswered)
     }
 
     /// Realizes one placement in five steps.

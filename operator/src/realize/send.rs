@@ -28,6 +28,20 @@ impl Round<'_> {
         object: &Value,
         how: Write<'_>,
     ) -> Result<Value, CallError> {
+        let mut answer = self.send_as_workload(id, version, object, how).await;
+        if id.kind == "Secret" || id.kind == "ConfigMap" && self.verified.spec().has_secrets() {
+            answer = answer.map_err(without_values);
+        }
+        answer
+    }
+
+    async fn send_as_workload(
+        &self,
+        id: &ObjectId,
+        version: &str,
+        object: &Value,
+        how: Write<'_>,
+    ) -> Result<Value, CallError> {
         let objects = &self.host.objects;
         let Some(role) = self.role_for(id).await? else {
             return objects
@@ -97,5 +111,55 @@ impl Round<'_> {
             return error;
         };
         CallError::Refused { code: 403, message }
+    }
+}
+
+/// Cuts a decoding error or an admission's denial before its details. They may quote a value, and reports pass through the leader.
+fn without_values(mut error: CallError) -> CallError {
+    let (message, is_undecodable) = match &mut error {
+        CallError::Refused { code, message } => (message, *code == 400),
+        CallError::Immutable { message } => (message, false),
+        _ => return error,
+    };
+    let denial = message
+        .find(" denied ")
+        .and_then(|at| Some(at + message[at..].find(':')?));
+    let decoding = message
+        .find(", not ")
+        .or_else(|| message.find(", got "))
+        .filter(|_| is_undecodable);
+    if let Some(end) = denial.or(decoding) {
+        message.replace_range(end.., " (the details may quote a secret value)");
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_keeps_its_field_and_loses_its_value() {
+        for (code, kept, rest) in [
+            (
+                400,
+                "stringData.pin: must be a string",
+                ", not 123456 (quote it)",
+            ),
+            (
+                403,
+                "admission webhook \"pins\" denied the request",
+                ": 123456 is weak",
+            ),
+        ] {
+            let error = without_values(CallError::Refused {
+                code,
+                message: format!("{kept}{rest}"),
+            });
+            assert_eq!(
+                error.to_string(),
+                format!("{kept} (the details may quote a secret value)")
+            );
+        }
     }
 }

@@ -8,29 +8,84 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use hanse_core::id::NodeId;
+use hanse_core::id::{NodeId, PrivateKey};
 use parking_lot::Mutex;
+use ring::hmac;
 
 use super::engine::LogId;
 
-/// The last entry that each voter has acknowledged to this one, and in which term.
+/// A voter's own proof that it held `entry` in `term`. Without it a leader could make every voter set its replica aside.
+#[derive(Clone, Copy)]
+pub(super) struct Receipt {
+    pub(super) term: u64,
+    pub(super) entry: LogId,
+    pub(super) tag: u64,
+}
+
+/// The last receipt of each voter.
 #[derive(Clone, Default)]
-pub(super) struct Acknowledged(Arc<Mutex<BTreeMap<NodeId, (u64, LogId)>>>);
+pub(super) struct Acknowledged(Arc<Mutex<BTreeMap<NodeId, Receipt>>>);
 
 impl Acknowledged {
-    /// What `voter` has acknowledged in `term`.
-    pub(super) fn by(&self, voter: NodeId, term: u64) -> Option<LogId> {
-        let known = self.0.lock();
-        let (of, entry) = known.get(&voter)?;
-        (*of == term).then_some(*entry)
+    pub(super) fn by(&self, voter: NodeId, term: u64) -> Option<Receipt> {
+        self.0
+            .lock()
+            .get(&voter)
+            .copied()
+            .filter(|it| it.term == term)
     }
 
-    /// `voter` has everything up to `entry`. Answers may arrive in another order than they were given.
-    pub(super) fn note(&self, voter: NodeId, term: u64, entry: Option<LogId>) {
-        if let Some(entry) =
-            entry.filter(|it| self.by(voter, term).is_none_or(|before| *it > before))
+    /// Answers may arrive in another order than they were given.
+    pub(super) fn note(&self, voter: NodeId, receipt: Receipt) {
+        if self
+            .by(voter, receipt.term)
+            .is_none_or(|before| receipt.entry > before.entry)
         {
-            self.0.lock().insert(voter, (term, entry));
+            self.0.lock().insert(voter, receipt);
         }
+    }
+}
+
+/// Issues the receipts of one seat.
+pub(super) struct Receipts {
+    key: hmac::Key,
+    /// The newest entry that this process has acknowledged.
+    issued: Mutex<Option<LogId>>,
+}
+
+impl Receipts {
+    /// `first_key` is in every copy of the volume, however old.
+    pub(super) fn new(first_key: &PrivateKey, seat: NodeId) -> Self {
+        let secret = [
+            &b"hanse/receipt/v1"[..],
+            &first_key.seed(),
+            &seat.0.to_be_bytes(),
+        ]
+        .concat();
+        Self {
+            key: hmac::Key::new(hmac::HMAC_SHA256, &secret),
+            issued: Mutex::default(),
+        }
+    }
+
+    pub(super) fn issue(&self, term: u64, entry: LogId) -> u64 {
+        let mut issued = self.issued.lock();
+        *issued = Some(entry).max(*issued);
+        self.tag(term, entry)
+    }
+
+    /// Whether an earlier process issued `receipt`. An entry that this process acknowledged is missing only if a leader removed it.
+    pub(super) fn is_of_earlier_process(&self, receipt: Receipt) -> bool {
+        Some(receipt.entry) > *self.issued.lock()
+            && receipt.tag == self.tag(receipt.term, receipt.entry)
+    }
+
+    fn tag(&self, term: u64, entry: LogId) -> u64 {
+        let leader = entry.committed_leader_id();
+        let numbers = [term, leader.term, leader.node_id, entry.index()].map(u64::to_be_bytes);
+        let tag = hmac::sign(&self.key, numbers.as_flattened());
+        tag.as_ref()
+            .first_chunk()
+            .map_or(0, |it| u64::from_be_bytes(*it))
     }
 }

@@ -38,7 +38,7 @@ use tonic::{Request, Response, Status, transport::Channel};
 
 use self::pipeline::{Pipeline, Sent};
 use super::{
-    acknowledged::Acknowledged,
+    acknowledged::{Acknowledged, Receipt},
     engine::{Snapshot, TypeConfig, Vote, VoterNode},
     fingerprints::{ANSWERS_WITHIN, VERSION},
     machine::SharedState,
@@ -257,7 +257,8 @@ impl Line {
             .network
             .acknowledged
             .by(self.to, rpc.vote.leader_id.term);
-        let mut request = wire::write_append(self.target(), rpc, acknowledged);
+        let mut request = wire::write_append(self.target(), rpc, acknowledged.map(|it| it.entry));
+        request.receipt = acknowledged.map_or(0, |it| it.tag);
         let term = rpc.vote.leader_id.term;
         if self.followed_in.load(Relaxed) != term
             || rpc
@@ -276,17 +277,17 @@ impl Line {
         sent: &Sent,
         answer: AppendResponse,
     ) -> Result<AppendEntriesResponse<TypeConfig>, WireError> {
+        let (term, tag) = (sent.term, answer.receipt);
         let answer = wire::read_append_response(answer, sent.previous, sent.last)?;
         match &answer {
             AppendEntriesResponse::Success => {
-                self.network
-                    .acknowledged
-                    .note(self.to, sent.term, sent.last);
+                if let Some(entry) = sent.last {
+                    self.network
+                        .acknowledged
+                        .note(self.to, Receipt { term, entry, tag });
+                }
             }
-            AppendEntriesResponse::PartialSuccess(entry) => {
-                self.network.acknowledged.note(self.to, sent.term, *entry);
-            }
-            AppendEntriesResponse::Conflict => {}
+            AppendEntriesResponse::PartialSuccess(_) | AppendEntriesResponse::Conflict => {}
             AppendEntriesResponse::HigherVote(vote) => {
                 let vote = self.tamed(*vote, sent.term)?;
                 // The engine asserts this.

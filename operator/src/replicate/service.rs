@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tonic::{Extensions, Request, Response, Status, Streaming};
 
 use super::{
+    acknowledged::Receipt,
     checkpoints::Checkpoints,
     elections::Elections,
     engine::{LogId, Snapshot, TypeConfig, Vote},
@@ -132,7 +133,10 @@ impl RaftService {
             .member_of(key)
             .is_some_and(|(_, member)| matches!(member.lease, Lease::Revoked { .. }));
         let seated = state.member_at(speaker).map(|(_, member)| member.key);
-        if revoked || self.witness.shunned.has(&state, speaker) {
+        // A seat is the index of the entry that gave it. A leader that gave its seat up would have no owner to shun.
+        let is_given_up =
+            seated.is_none() && speaker.0 <= state.index && state.level >= Level::TRUST;
+        if revoked || is_given_up || self.witness.shunned.has(&state, speaker) {
             return false;
         }
         let metrics = self.raft.server_metrics();
@@ -159,23 +163,33 @@ impl RaftService {
         let speaker = node_of(message.vote.as_ref());
         self.admit(extensions, message.target.as_ref(), speaker)?;
         let acknowledged = wire::read_log_id_option(message.acknowledged)?;
+        let tag = message.receipt;
         let mandate = std::mem::take(&mut message.mandate);
         let mut rpc = wire::read_append(message)?;
+        let term = rpc.vote.leader_id.term;
         if self.check_leader(&rpc.vote, &mandate).await? {
             self.check_entries(&mut rpc, &mandate).await?;
-            self.remembers(&rpc.vote, acknowledged).await?;
+            if let Some(entry) = acknowledged {
+                self.remembers(&rpc.vote, Receipt { term, entry, tag })
+                    .await?;
+            }
         }
-        let term = rpc.vote.leader_id.term;
+        let last = rpc.entries.last().map(|it| it.log_id).or(rpc.prev_log_id);
         let response = self.raft.append_entries(rpc).await.map_err(stopped)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.elections.heard(term);
         }
-        Ok(wire::write_append_response(&response))
+        let mut answer = wire::write_append_response(&response);
+        if let (AppendEntriesResponse::Success, Some(last)) = (response, last) {
+            answer.receipt = self.witness.receipts.issue(term, last);
+        }
+        Ok(answer)
     }
 
     /// Whether this replica still has what it acknowledged to the leader that voted `vote`. It must answer nothing otherwise: neither to
     /// leaders, nor to candidates.
-    async fn remembers(&self, vote: &Vote, acknowledged: Option<LogId>) -> Result<(), Status> {
+    async fn remembers(&self, vote: &Vote, receipt: Receipt) -> Result<(), Status> {
+        let acknowledged = Some(receipt.entry);
         let known = self.raft.data_metrics().borrow_watched().last_log;
         if acknowledged <= known {
             return Ok(());
@@ -191,6 +205,11 @@ impl RaftService {
         // Leaders since then may have replaced entries.
         if acknowledged <= last || term > vote.leader_id.term {
             return Ok(());
+        }
+        if self.state.latest().level >= Level::TRUST
+            && !self.witness.receipts.is_of_earlier_process(receipt)
+        {
+            return Err(self.offence(vote, "this voter never acknowledged that entry"));
         }
         let index = |id: Option<LogId>| id.map_or(0, |id| id.index());
         let why = Unfit::Rewound {

@@ -19,7 +19,7 @@ const REMEMBERED: Duration = Duration::from_secs(20);
 /// The petitions and offences of the last seconds.
 #[derive(Debug, Default)]
 pub(super) struct Shunned {
-    /// By the owner to expel, then by petitioner. Both have voters, which bounds the table.
+    /// By the owner to expel, then by petitioner. Both have members, which bounds the table.
     petitions: Mutex<BTreeMap<OwnerName, BTreeMap<OwnerName, Instant>>>,
     offenders: Mutex<BTreeMap<NodeId, Instant>>,
 }
@@ -27,7 +27,7 @@ pub(super) struct Shunned {
 impl Shunned {
     /// Notes that `petitioner` votes to expel `owner`.
     pub(super) fn petition(&self, state: &State, petitioner: &OwnerName, owner: OwnerName) {
-        if state.is_voting(petitioner) && state.is_voting(&owner) {
+        if state.is_voting(petitioner) && state.has_members(&owner) {
             self.petitions
                 .lock()
                 .entry(owner)

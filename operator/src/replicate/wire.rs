@@ -208,6 +208,7 @@ pub(super) fn write_append(
     acknowledged: Option<LogId>,
 ) -> proto::AppendRequest {
     proto::AppendRequest {
+        receipt: 0,
         target: Some(target),
         vote: Some(write_vote(&request.vote)),
         previous: request.prev_log_id.as_ref().map(write_log_id),
@@ -255,6 +256,7 @@ pub(super) fn write_append_response(
         AppendEntriesResponse::HigherVote(vote) => Answer::HigherVote(write_vote(vote)),
     };
     proto::AppendResponse {
+        receipt: 0,
         result: Some(result),
     }
 }

@@ -14,6 +14,7 @@ use openraft::EntryPayload;
 use parking_lot::Mutex;
 
 use super::{
+    acknowledged::Receipts,
     log_store::{LogStore, READ_BYTES},
     shunned::Shunned,
 };
@@ -42,6 +43,7 @@ impl OwnMember for PrivateKey {
 pub(super) struct Witness {
     pub(super) member: Arc<dyn OwnMember>,
     pub(super) shunned: Shunned,
+    pub(super) receipts: Receipts,
     federation: FederationId,
     node: NodeId,
     log: Option<LogStore>,
@@ -57,6 +59,7 @@ impl Witness {
         log: Option<LogStore>,
     ) -> Self {
         Self {
+            receipts: Receipts::new(&member.ring().keys()[0], node),
             member,
             shunned: Shunned::default(),
             federation,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hanse_core::{
     certificate::Roster,
+    checkpoint::SignedCheckpoint,
     id::{Digest, PublicKey},
     inquiry::{Found, Lookup},
     keyring::Keyring,
@@ -15,7 +16,10 @@ use rand::RngExt as _;
 use tokio::{sync::oneshot, time::timeout};
 
 use super::{handle::Uplink, questions::Asked};
-use crate::replicate::{runtime::generator, witness::OwnMember};
+use crate::{
+    invitation::Anchor,
+    replicate::{runtime::generator, witness::OwnMember},
+};
 
 /// How long a lookup may take. The leader waits five seconds for the other voters.
 const FOUND_WITHIN: Duration = Duration::from_secs(8);
@@ -40,6 +44,22 @@ impl Uplink {
                 .borrow()
                 .as_ref()
                 .is_some_and(|it| it.federation.level >= Level::TRUST)
+    }
+
+    /// The anchor for this member's invitations.
+    #[must_use]
+    pub fn anchor(&self) -> Option<Anchor> {
+        let own = self.own.membership.borrow().clone();
+        let checkpoint = self.assurance().borrow().root(&own).map(|it| {
+            Box::new(SignedCheckpoint {
+                checkpoint: it.checkpoint.clone(),
+                signatures: [].into(),
+            })
+        });
+        self.is_strict().then_some(Anchor {
+            succession: own.succession,
+            checkpoint,
+        })
     }
 
     /// The key that answers the fences in this member's pods. Rotations leave it, so that no pod has to restart.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hanse_core::{
-    id::PublicKey,
+    id::{FederationId, PublicKey},
     slice::{Slice, SliceUpdate},
 };
 use tokio::sync::watch;
@@ -19,6 +19,8 @@ pub(super) enum FeedError {
     Outdated { theirs: u64, ours: u64 },
     #[error("the voter sent a slice of more than {MAX_SLICE_BYTES} bytes")]
     TooLarge,
+    #[error("the voter sent a slice of a ledger that this member does not follow")]
+    OtherLedger,
 }
 
 /// After so many slices in a row that are older than the newest, that one is forgotten: no voter has it, so the one that sent it lied.
@@ -34,6 +36,8 @@ pub(super) struct Feed {
     /// How many slices in a row were older than the newest. From [`MOST_OUTDATED`] on the newest no longer counts; it stays published until
     /// there is another, so that whoever follows slices sees what differs.
     outdated: u32,
+    /// The federation that this member follows, and the entry with which its ledger began.
+    pub(super) ledger: Option<(FederationId, Option<u64>)>,
 }
 
 impl Feed {
@@ -43,6 +47,7 @@ impl Feed {
             of_stream: None,
             parts: Vec::new(),
             outdated: 0,
+            ledger: None,
         }
     }
 
@@ -87,6 +92,13 @@ impl Feed {
         let slice = Slice::update(has.as_deref(), update).ok_or_else(|| {
             FeedError::Unreadable("it leaves out what this member does not have".into())
         })?;
+        let shown = (
+            slice.federation.id,
+            slice.federation.succession.map(|it| it.index),
+        );
+        if self.ledger.is_some_and(|it| it != shown) {
+            return Err(FeedError::OtherLedger);
+        }
         let ours = newest.as_ref().map_or(0, |slice| slice.federation.index);
         let theirs = slice.federation.index;
         if theirs < ours {
@@ -192,5 +204,14 @@ mod tests {
         let (mut feed, _) = feed();
         feed.parts = vec![0; MAX_SLICE_BYTES];
         assert!(matches!(feed.take_part(b"x"), Err(FeedError::TooLarge)));
+    }
+
+    #[test]
+    fn a_slice_of_another_ledger_is_not_published() {
+        let mut feed = Feed::new(watch::channel(None).0);
+        let federation = feed.take(&whole(7)).unwrap().federation.id;
+        feed.ledger = Some((federation, Some(5)));
+        assert!(matches!(feed.take(&whole(8)), Err(FeedError::OtherLedger)));
+        assert_eq!(feed.newest().unwrap().federation.index, 7);
     }
 }

@@ -40,10 +40,15 @@ impl Assurance {
             .filter(|it| (it.checkpoint.federation, it.checkpoint.since) == ledger)
     }
 
-    /// Its voters, if handovers must lead from them to all later voters.
+    /// The checkpoint from whose voters handovers must lead to all later voters.
+    pub(super) fn root(&self, own: &Membership) -> Option<Arc<SignedCheckpoint>> {
+        let since = own.owners.strict_since()?;
+        let believed = self.believed(own).filter(|it| it.checkpoint.index >= since);
+        believed.or_else(|| own.owners.anchor.clone().map(Arc::from))
+    }
+
     pub(super) fn roster(&self, own: &Membership) -> Option<Roster> {
-        let (believed, since) = self.believed(own).zip(own.owners.strict_since())?;
-        (believed.checkpoint.index >= since).then(|| believed.roster())
+        Some(self.root(own)?.roster())
     }
 
     /// Whether the leader tells something else than most voters signed.
@@ -92,7 +97,8 @@ impl Proofs {
         let is_ours =
             (next.checkpoint.federation, next.checkpoint.since) == (own.federation, since);
         // An older one shows nothing new: another leader had collected it before this member heard a newer one.
-        if !is_ours || Some(next.checkpoint.place()) < last {
+        let anchored = own.owners.anchor.as_ref().map(|it| it.checkpoint.place());
+        if !is_ours || Some(next.checkpoint.place()) < last.max(anchored) {
             return Ok(());
         }
         let roster = self.roster(own).filter(|_| !is_on(Mutation::CheckVoters));

@@ -232,6 +232,7 @@ impl Task {
             .begin(&welcome, &own, &key, self.proofs.roster(&own))?;
         self.commands.sign_with(key);
         self.named.clear();
+        self.feed.ledger = Some((own.federation, own.succession.map(|it| it.index)));
         self.feed.begin_stream();
         self.proofs.begin_stream();
         self.questions.begin_stream();

@@ -72,7 +72,7 @@ pub struct Reader {
 pub struct Readers {
     /// The owners of the members that have it; none if the circle does not exist.
     pub owners: BTreeSet<OwnerName>,
-    /// Members that have it and were revoked, or have rotated their keys. New values need a new circle.
+    /// Members that have it and have left the audience, or have rotated their keys. New values need a new circle.
     pub retired: BTreeSet<MemberName>,
     /// Members that should get it; as many as one command takes.
     pub missing: BTreeMap<MemberName, Reader>,
@@ -107,7 +107,7 @@ impl State {
         for (member, row) in self.members.iter() {
             if let Some(share) = circle.and_then(|it| it.shares.get(member)) {
                 readers.owners.insert(row.owner.clone());
-                if row.lease.is_revoked() || share.key != row.key {
+                if share.key != row.key || !name.audience.includes(&name.owner, member, row) {
                     readers.retired.insert(member.clone());
                 }
             } else if let Some(recipient) = &row.trust.recipient

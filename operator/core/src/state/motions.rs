@@ -36,21 +36,24 @@ impl State {
         self.votes().filter(|it| *it == owner).count() * 2 > self.voters.len()
     }
 
-    pub(crate) fn has_members(&self, owner: &OwnerName) -> bool {
+    /// Whether `owner` has a member that is not revoked.
+    #[must_use]
+    pub fn has_members(&self, owner: &OwnerName) -> bool {
         self.members
             .values()
             .any(|row| row.owner == *owner && !row.lease.is_revoked())
     }
 
-    /// Whether `supporters` pass a motion about `subject`: they are most voting owners. Of two voting owners, the owner with most voters
-    /// decides about the other.
+    /// Whether `supporters` pass a motion about `subject`: they are most voting owners, or they are all other voting owners and have
+    /// most voters.
     #[must_use]
     pub fn passes(&self, subject: &OwnerName, supporters: &BTreeSet<OwnerName>) -> bool {
         let voting: BTreeSet<_> = self.votes().collect();
         let ayes = voting.iter().filter(|it| supporters.contains(**it)).count();
         // A voter that was just revoked, or lost its volume, does not lower the majority.
         let vacant = self.voters.len() - self.votes().count();
-        let has_most_votes = supporters.iter().any(|it| self.has_most_votes(it));
+        let has_most_votes =
+            self.votes().filter(|it| supporters.contains(*it)).count() * 2 > self.voters.len();
         let all_others_agree = voting
             .iter()
             .all(|it| *it == subject || supporters.contains(*it));

@@ -18,6 +18,9 @@ use crate::scene::{Lie, Siege};
 /// The name of the object that the liar tries to run in the name of an honest owner.
 pub const FORGED: &str = "forged";
 
+/// An epoch that would make every later placement look stale.
+pub const FORGED_EPOCH: u64 = 1 << 50;
+
 /// Changes `message` as the current lie says. Votes of other owners are always dropped.
 pub fn tell(siege: &Siege, message: &mut dyn Any) -> Option<()> {
     let (lie, key) = (siege.lie?, siege.key.as_ref()?);
@@ -29,6 +32,13 @@ pub fn tell(siege: &Siege, message: &mut dyn Any) -> Option<()> {
     match lie {
         Lie::Removal => remove_all(message.downcast_mut()?),
         Lie::Absence => message.downcast_mut::<Slice>()?.workloads.clear(),
+        Lie::Epoch => {
+            let slice = message.downcast_mut::<Slice>()?;
+            for (key, mut placement) in slice.placements.clone() {
+                Arc::make_mut(&mut placement).epoch = Epoch(FORGED_EPOCH);
+                slice.placements.insert(key, placement);
+            }
+        }
         Lie::Author => forge_workload(message.downcast_mut()?, key)?,
         Lie::Checkpoint => {
             let proof = message.downcast_mut::<Proof>()?;

@@ -10,14 +10,15 @@ use crate::{
     faults::Fault,
     hostile::{
         HOSTS, OWNER, SECRET, VAULT, VOTER,
-        lies::{self, FORGED},
+        lies::{self, FORGED, FORGED_EPOCH},
     },
     keys::text_of,
     rest,
     scene::Lie,
 };
 
-const LIES: [Lie; 5] = [
+const LIES: [Lie; 6] = [
+    Lie::Epoch,
     Lie::Removal,
     Lie::Absence,
     Lie::Author,
@@ -101,9 +102,11 @@ impl Simulation<'_> {
 
     fn is_furnished(&self) -> bool {
         HOSTS.iter().all(|host| {
-            self.object(host, "Secret", VAULT)
-                .is_some_and(|it| it["data"]["password"] == SECRET)
-                && self.object(host, "PersistentVolumeClaim", VAULT).is_some()
+            self.object(host, "Secret", VAULT).is_some_and(|it| {
+                it["data"]["password"] == SECRET
+                    && it["metadata"]["annotations"]["hanse.dev/epoch"]
+                        != FORGED_EPOCH.to_string().as_str()
+            }) && self.object(host, "PersistentVolumeClaim", VAULT).is_some()
         })
     }
 

@@ -43,7 +43,8 @@ impl Observer<'_> {
             // Sealing takes over the stored key and values.
             return owned.removed
                 || !spec.has_secrets()
-                || self.is_genuine(slice, round.key, owned).await;
+                || self.is_genuine(slice, round.key, owned).await
+                    && self.is_current(round, owned).await;
         }
         if !decision.takes_over() {
             return true;

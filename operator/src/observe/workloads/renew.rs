@@ -91,7 +91,7 @@ impl Observer<'_> {
             .take(8)
             .map(ToString::to_string)
             .collect();
-        (!retired.is_empty()).then(|| format!("its Secrets are sealed with a new key. A revoked or rotated key of {} could read them: change their values", retired.join(", ")))
+        (!retired.is_empty()).then(|| format!("its Secrets are sealed with a new key. The old key is known to {}, which may no longer host it or has rotated its own key: change the values", retired.join(", ")))
     }
 
     /// Renews a settled workload. `None` if nothing is due.
@@ -127,12 +127,14 @@ impl Observer<'_> {
             return Ok(None);
         }
         // Sealing would move the workload away from a host that cannot open it.
-        if owned.hosts.keys().any(|host| {
-            slice
-                .members
-                .get(host)
-                .is_some_and(|row| row.lease.is_held() && row.level < Level::TRUST)
-        }) {
+        if owned.spec.has_clear_values()
+            && owned.hosts.keys().any(|host| {
+                slice
+                    .members
+                    .get(host)
+                    .is_some_and(|row| row.lease.is_held() && row.level < Level::TRUST)
+            })
+        {
             return Ok(Some(Step::Finished(Next::After(PROPOSE_AGAIN))));
         }
         if !self.is_genuine(slice, round.key, owned).await {

@@ -350,6 +350,7 @@ mod tests {
         }
         let stored = || {
             Ok(AppendResponse {
+                receipt: 0,
                 result: Some(Answer::Success(true)),
             })
         };

@@ -250,7 +250,7 @@ impl RaftService {
     }
 
     /// Refuses the leader for a while, heartbeats included, so that another voter is elected.
-    fn offence(&self, vote: &Vote, why: &str) -> Status {
+    pub(super) fn offence(&self, vote: &Vote, why: &str) -> Status {
         let leader = NodeId(vote.leader_id.node_id);
         warn!(%leader, why, "no longer following this leader");
         self.witness.shunned.offend(leader);

@@ -138,3 +138,23 @@ async fn a_leader_alone_replaces_neither_the_state_nor_the_voters() {
     );
     assert_eq!(victim.ledger.voters().len(), 3);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_cannot_talk_a_voter_out_of_its_replica() {
+    let pipes = Pipes::default();
+    let [leader, victim, _third] = three_at(&pipes, Level::NEWEST).await;
+    let term = leader.leads().await.term;
+    let claim = AppendRequest {
+        acknowledged: Some(LogId {
+            term,
+            node: 1,
+            index: 1_000,
+        }),
+        ..heartbeat(&leader, &victim, term)
+    };
+    let refused = client(&pipes, &leader).append(claim).await.unwrap_err();
+    assert_eq!(
+        refused.message(),
+        "this voter never acknowledged that entry"
+    );
+}

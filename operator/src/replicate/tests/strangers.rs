@@ -123,6 +123,7 @@ async fn a_message_that_would_stop_the_engine_is_rejected_before_it() {
     let mut endless = vote_request(FEDERATION, 1, 1);
     endless.vote.as_mut().unwrap().term = u64::MAX;
     let gap = AppendRequest {
+        receipt: 0,
         target: target.clone(),
         vote,
         previous: Some(LogId {

@@ -257,9 +257,41 @@ fn keys_go_to_named_or_endorsed_owners_only() {
     );
     accepted(ledger.ask(2, &command));
     assert_eq!(ledger.state.readers(&circle(Some(&["delta"]))), None);
-    accepted(ledger.ask(3, &revoke("m3")));
+    accepted(ledger.ask(3, &Command::PublishGrants { grants: Vec::new() }));
     assert_eq!(
         ledger.state.readers(&circle(None)).unwrap().retired,
         [member("m3")].into()
     );
+}
+
+#[test]
+fn an_owner_that_vacates_a_seat_is_still_expelled() {
+    let mut ledger = three_owners();
+    let mut seats: Vec<_> = ledger.state.voters.iter().copied().collect();
+    seats.extend([
+        join(&mut ledger, 1, 4, "acme"),
+        join(&mut ledger, 2, 5, "beta"),
+    ]);
+    ledger.elect(&seats);
+    accepted(ledger.ask(1, &revoke("m4")));
+    for voter in [2, 3] {
+        accepted(ledger.ask(voter, &support(Action::Expel, "acme")));
+    }
+    assert!(ledger.member("one").lease.is_revoked());
+}
+
+#[test]
+fn of_two_owners_the_minority_cannot_take_the_majority() {
+    let mut ledger = Ledger::of(1);
+    ledger.state.level = Level::TRUST;
+    let seats = [
+        FOUNDER_NODE,
+        join(&mut ledger, 1, 2, "acme"),
+        join(&mut ledger, 1, 3, "beta"),
+    ];
+    ledger.elect(&seats);
+    let mut next = ledger.state.voter_keys();
+    next.remove(&seats[1]);
+    next.insert(join(&mut ledger, 3, 4, "beta"), key(4).public());
+    assert!(!quorum::consents(&ledger.state, &next));
 }
