@@ -59,7 +59,7 @@ pub(super) async fn a_guest_gets_no_rights_of_its_host(fleet: &Fleet) -> Result<
                 "hanse-guest",
                 "spec: {podSelector: {}}",
             ),
-            "Hanse reserves this name",
+            "the host's limits have this name",
         ),
     ] {
         app.apply(&only(HOST), &[&settings, &manifest]).await?;
