@@ -12,6 +12,15 @@ use crate::{
     replicate::network::Dialer as _,
 };
 
+/// Three voters. The second has applied the end of the joint configuration, in which the founder alone still counts.
+async fn settled(pipes: &Pipes, level: Level) -> [Voter; 3] {
+    let voters = three_at(pipes, level).await;
+    voters[1]
+        .has_applied(voters[0].asks(describe("settled")).await)
+        .await;
+    voters
+}
+
 /// Calls member 2.
 fn client(pipes: &Pipes, liar: &Voter) -> RaftClient<Channel> {
     let dialer = PipeDialer {
@@ -50,7 +59,7 @@ fn founder_alone() -> Membership {
 async fn at_no_level_does_a_plain_member_lead_or_a_voter_use_up_the_terms() {
     for level in [Level::FIRST, Level::NEWEST] {
         let pipes = Pipes::default();
-        let [founder, victim, voter] = three_at(&pipes, level).await;
+        let [founder, victim, voter] = settled(&pipes, level).await;
         let member = founder.welcome(4).await;
         victim.has_applied(member.ledger.node().0).await;
 
@@ -75,7 +84,7 @@ async fn at_no_level_does_a_plain_member_lead_or_a_voter_use_up_the_terms() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_voter_without_votes_does_not_lead() {
     let pipes = Pipes::default();
-    let [_founder, victim, liar] = three_at(&pipes, Level::NEWEST).await;
+    let [_founder, victim, liar] = settled(&pipes, Level::NEWEST).await;
     let refused = client(&pipes, &liar)
         .append(heartbeat(&liar, &victim, 50))
         .await
@@ -86,7 +95,7 @@ async fn a_voter_without_votes_does_not_lead() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_alone_replaces_neither_the_state_nor_the_voters() {
     let pipes = Pipes::default();
-    let [leader, victim, _third] = three_at(&pipes, Level::NEWEST).await;
+    let [leader, victim, _third] = settled(&pipes, Level::NEWEST).await;
     let (term, state) = (leader.leads().await.term, victim.ledger.state());
     let id = |ahead| {
         Some(LogId {
@@ -142,7 +151,7 @@ async fn a_leader_alone_replaces_neither_the_state_nor_the_voters() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_cannot_talk_a_voter_out_of_its_replica() {
     let pipes = Pipes::default();
-    let [leader, victim, _third] = three_at(&pipes, Level::NEWEST).await;
+    let [leader, victim, _third] = settled(&pipes, Level::NEWEST).await;
     let term = leader.leads().await.term;
     let claim = AppendRequest {
         acknowledged: Some(LogId {
