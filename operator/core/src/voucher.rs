@@ -174,7 +174,7 @@ impl KnownOwners {
                     .insert(row.key);
             }
             self.keys = current;
-            self.anchor.take_if(|_| !self.seats.is_empty());
+
             return;
         }
         let met: BTreeSet<OwnerName> = if self.vouched {

@@ -50,23 +50,31 @@ pub async fn keep_comparing(ledger: Ledger, every: Duration) -> Result<(), Unfit
     }
 }
 
+/// So many members get a checkpoint as they join. Later members wait for the next regular checkpoint, and use that of their invitation.
+const FIRST_MEMBERS: usize = 16;
+
 /// Collects a checkpoint at once when the voters change: members check every certificate against the voters of their last checkpoint.
 /// Returns when the ledger is closed.
 pub async fn keep_voters_proven(ledger: Ledger) {
     let (mut applied, mut failures) = (ledger.applied(), 0);
+    let mut proven_members = 0;
     while applied.has_changed().is_ok() {
         applied.mark_unchanged();
         let state = ledger.state();
-        let is_proven = ledger.proven().borrow().as_ref().is_some_and(|proven| {
-            let checkpoint = &proven.signed().checkpoint;
-            state.is_strict_at(checkpoint.index)
-                && checkpoint.voters == state.voter_keys().into_values().collect()
-        });
+        let members = state.members.len().min(FIRST_MEMBERS);
+        let is_proven = members == proven_members
+            && ledger.proven().borrow().as_ref().is_some_and(|proven| {
+                let checkpoint = &proven.signed().checkpoint;
+                state.is_strict_at(checkpoint.index)
+                    && checkpoint.voters == state.voter_keys().into_values().collect()
+            });
         if is_proven || state.level < Level::TRUST || !state.voters.contains(&ledger.node()) {
             failures = 0;
             let _ = applied.changed().await;
         } else {
-            compare_once(&ledger, state.index).await;
+            if compare_once(&ledger, state.index).await.is_some() {
+                proven_members = members;
+            }
             sleep(Duration::from_millis(100 << failures)).await;
             failures = (failures + 1).min(4);
         }

@@ -87,14 +87,14 @@ impl Uplink {
         let nonce = Digest(generator().random());
         let own = self.own.membership.borrow().clone();
         let message = statement.message(&own.federation, &nonce);
-        let before = self.assurance().borrow().believed(&own);
+        let before = self.assurance().borrow().believed_or_anchor(&own);
         let certificate = match self.look_up(Lookup::Certify(statement, nonce)).await {
             Some(Found::Certificate(certificate)) => certificate,
             Some(Found::NoQuorum) | None => return Err(Uncertified::Unanswered),
             Some(_) => return Err(Uncertified::Refused),
         };
         let believed = before
-            .or_else(|| self.assurance().borrow().believed(&own))
+            .or_else(|| self.assurance().borrow().believed_or_anchor(&own))
             .ok_or(Uncertified::Unanswered)?;
         if believed.roster().certifies(&certificate, &message) {
             Ok(())

@@ -40,6 +40,11 @@ impl Assurance {
             .filter(|it| (it.checkpoint.federation, it.checkpoint.since) == ledger)
     }
 
+    /// The same, or the checkpoint of the invitation until there is another.
+    pub(super) fn believed_or_anchor(&self, own: &Membership) -> Option<Arc<SignedCheckpoint>> {
+        self.believed(own).or_else(|| self.root(own))
+    }
+
     /// The checkpoint from whose voters handovers must lead to all later voters.
     pub(super) fn root(&self, own: &Membership) -> Option<Arc<SignedCheckpoint>> {
         let since = own.owners.strict_since()?;

@@ -56,7 +56,12 @@ pub(crate) async fn keep_seats_certified(uplink: Uplink, membership: KeptMembers
             continue;
         }
         failures = 0;
-        if let Err(error) = membership.change(|it| it.owners.seats = addresses()) {
+        let has_checkpoint = uplink.assurance().borrow().signed.is_some();
+        let stored = membership.change(|it| {
+            it.owners.seats = addresses();
+            it.owners.anchor.take_if(|_| has_checkpoint);
+        });
+        if let Err(error) = stored {
             warn!(%error, "cannot store the addresses of the voters");
         }
         let has_others = |slice: &Slice| voters_of(slice, None) != voters;
