@@ -151,6 +151,23 @@ placement:
   # The other owners that may host a workload without `placement.owners`. null: any owner that grants it. []: own clusters only.
   defaultOwners: null
 
+# Host names that follow workloads: docs/traffic.md.
+dns:
+  # The zones to answer for; the first zone starts the name server. For another owner's workloads: apps.example.com=OWNER.
+  zones: []
+  # Zones whose records go into DNSEndpoint objects for external-dns instead, in the same form.
+  externalZones: []
+  # The NS records of the zones. Defaults to MEMBER.hanse-ns.PARENT for each member that serves a zone.
+  nameServers: []
+  # UDP answers a second for one /24 or /56 network; 0 for no limit.
+  rateLimit: 1000
+  # Private CIDRs that the probes of workloads may call from here.
+  probeNetworks: []
+  service:
+    type: LoadBalancer
+    loadBalancerClass: ""
+    annotations: {}
+
 flowSchema:
   # Queue the operator's requests apart from those of other ServiceAccounts, so that a busy API server does not delay a failover.
   enabled: true

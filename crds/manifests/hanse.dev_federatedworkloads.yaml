@@ -875,6 +875,72 @@ spec:
               suspend:
                 description: 'Stops everything that runs, in every host: nothing has replicas and no job starts. All objects stay where they are, and `false` starts everything again in the same hosts.'
                 type: boolean
+              traffic:
+                description: DNS names that follow the workload from host to host, at most 16.
+                items:
+                  description: A DNS name that resolves to the healthy hosts of the workload.
+                  properties:
+                    acmeChallenge:
+                      description: The target of a CNAME record at `_acme-challenge.HOST`, which delegates DNS-01 challenges to another zone.
+                      maxLength: 253
+                      type: string
+                    host:
+                      description: The name, such as `shop.apps.example.com` or `*.apps.example.com`. A member must list its zone in the chart value `dns.zones` or `dns.externalZones`.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    policy:
+                      default: All
+                      description: 'The healthy hosts in an answer: `All` (default), the `First` by `placement.prefer`, or `Weighted`: one host for each query, drawn by ready replicas.'
+                      enum:
+                      - All
+                      - First
+                      - Weighted
+                      type: string
+                    probe:
+                      description: A check of each address by the name servers. A failing address leaves their answers.
+                      properties:
+                        path:
+                          description: The path of an HTTP GET, which passes with a status below 400. Without it, a TCP connection passes.
+                          maxLength: 256
+                          type: string
+                        port:
+                          description: The port of the load balancer.
+                          format: int32
+                          maximum: 65535
+                          minimum: 1
+                          type: integer
+                      required:
+                      - port
+                      type: object
+                    to:
+                      description: The object in `manifests` whose external addresses the name resolves to.
+                      properties:
+                        kind:
+                          description: '`Service`, `Ingress` or `Gateway`.'
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        name:
+                          description: The name of the object.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - kind
+                      - name
+                      type: object
+                    ttl:
+                      description: 'How long resolvers may cache an answer: `1s` to `5m`; default `5s`. A host that the workload leaves keeps its pods for that long.'
+                      maxLength: 6
+                      type: string
+                  required:
+                  - host
+                  - to
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
               update:
                 description: How edits are carried out.
                 properties:
@@ -1185,6 +1251,29 @@ spec:
                 - Provider
                 - Owner
                 type: string
+              traffic:
+                description: The answers for the names in `spec.traffic`.
+                items:
+                  description: The answer for one host name.
+                  properties:
+                    addresses:
+                      description: The addresses that it resolves to unless a probe fails, at most 64.
+                      items:
+                        maxLength: 45
+                        type: string
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    host:
+                      description: The name.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - host
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
             type: object
         required:
         - spec

@@ -24,6 +24,8 @@ pub const COMPLIANT: &str = "Compliant";
 pub const PROGRESSING: &str = "Progressing";
 /// Workload: nothing will change unless someone changes the workload, a grant or a member.
 pub const STALLED: &str = "Stalled";
+/// Workload with `spec.traffic`: each of its names resolves to a ready host.
+pub const ROUTED: &str = "Routed";
 /// Workload: it survives the loss that its placement says it must.
 pub const SURVIVABLE: &str = "Survivable";
 /// Member: this row equals the ledger's description.

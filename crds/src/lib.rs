@@ -55,5 +55,6 @@ pub use workload::{
     OnDisconnect, OnImmutable, OverriddenManifests, Override, PatchOperation, PatchOperator,
     Placement, PlacementMode, PlacementState, PlacementStatus, Preference, PricePreference,
     Rebalance, Reference, ReferenceKind, ReplicasAt, Requirements, ScaledObject, Spread,
-    StandbyStatus, SurgeWhen, Survives, Toleration, UpdateRules, VolumePolicy, Volumes, Weight,
+    StandbyStatus, SurgeWhen, Survives, Toleration, TrafficPolicy, TrafficProbe, TrafficRoute,
+    TrafficStatus, TrafficTarget, UpdateRules, VolumePolicy, Volumes, Weight,
 };

@@ -11,6 +11,7 @@ mod placement;
 mod preference;
 mod reference;
 mod status;
+mod traffic;
 
 pub use bundle::{Bundle, Companion, WorkloadRef};
 pub use failover::{FailbackRules, FailoverRules, FencedBy, NEVER, OnDisconnect, SurgeWhen};
@@ -25,6 +26,7 @@ pub use status::{
     Exclusion, FederatedWorkloadStatus, Fencing, PlacementState, PlacementStatus, StandbyStatus,
     Survives,
 };
+pub use traffic::{TrafficPolicy, TrafficProbe, TrafficRoute, TrafficStatus, TrafficTarget};
 
 use crate::schema;
 
@@ -186,6 +188,12 @@ pub struct FederatedWorkloadSpec {
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub references: Vec<Reference>,
+
+    /// DNS names that follow the workload from host to host, at most 16.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub traffic: Vec<TrafficRoute>,
 }
 
 /// When the objects of a kind are healthy, as expressions of CEL about `object`, which is such an object as its host has it.

@@ -28,6 +28,7 @@ pub mod environment;
 pub mod fence;
 pub mod identity;
 pub mod invitation;
+mod names;
 pub mod observe;
 pub mod ops;
 pub mod peer;

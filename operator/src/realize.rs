@@ -46,6 +46,7 @@ mod claims;
 mod confine;
 mod contest;
 mod count;
+mod exposure;
 mod fences;
 mod findings;
 #[cfg(test)]

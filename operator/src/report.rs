@@ -30,6 +30,7 @@ mod policy;
 mod refused;
 mod reporter;
 mod standing;
+mod traffic;
 mod workload;
 mod workloads;
 mod write;

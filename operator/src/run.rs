@@ -26,6 +26,7 @@ use crate::{
     enter::{self, KeyStore, SharedIdentity, enter, recover},
     environment::Environment,
     identity::{self, KeptMembership},
+    names::{self, Catalog, NameServer},
     ops::{
         admin::{self, Admin},
         metrics::{self, Census},
@@ -190,6 +191,7 @@ impl Entered {
         take_census(registry, &self.settings, &uplink, role)?;
         let member = self.attachment(&uplink, &stop);
         tasks.spawn(keep_notes(member.clone()));
+        serve_names(&member, registry, &mut tasks)?;
         if let Some(client) = self.environment.kubernetes.clone() {
             let running = in_cluster::run(member.clone(), client, metrics.realize, elector, kept);
             tasks.spawn(running);
@@ -255,6 +257,7 @@ impl Entered {
             peers: self.peers.clone(),
             membership: self.membership.clone(),
             keys: self.keys.clone(),
+            catalog: watch::Sender::new(Catalog::unloaded(self.settings.dns.zones.clone()).into()),
             uplink: uplink.clone(),
             stop: stop.clone(),
         }
@@ -328,6 +331,7 @@ struct Attachment {
     keys: Arc<KeyStore>,
     membership: KeptMembership,
     uplink: Uplink,
+    catalog: watch::Sender<Arc<Catalog>>,
     stop: CancellationToken,
 }
 
@@ -354,6 +358,36 @@ async fn publish_readiness(
     readiness: watch::Sender<Readiness>,
 ) -> anyhow::Result<()> {
     readiness::keep(member.uplink, known, readiness, member.stop).await;
+    Ok(())
+}
+
+/// Starts the name server of a member with zones. A standby operator answers too.
+fn serve_names(
+    member: &Attachment,
+    registry: &Registry,
+    tasks: &mut JoinSet<anyhow::Result<()>>,
+) -> anyhow::Result<()> {
+    let Attachment {
+        settings,
+        uplink,
+        membership,
+        catalog,
+        stop,
+        ..
+    } = member.clone();
+    if let Some(address) = settings.dns.listen {
+        let server = NameServer::new(catalog.subscribe(), settings.dns.rate_limit, registry)?;
+        tasks.spawn(server.run(address, stop.clone()));
+    }
+    if !settings.dns.zones.0.is_empty() {
+        tasks.spawn(until(
+            stop,
+            async move {
+                names::follow(&settings, &uplink, membership.now().federation, &catalog).await
+            }
+            .boxed(),
+        ));
+    }
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 //! [`RunArguments`] has the flags as given; [`Settings`] has the checked settings. All interpretation is in
 //! [`RunArguments::settings`]; no other module uses a raw flag.
 
+pub mod dns;
 mod fence;
 mod timings;
 
@@ -174,6 +175,8 @@ pub struct RunArguments {
     /// upgrade cannot be rolled back.
     #[arg(long, env = "HANSE_RAISE_LEVEL_AFTER", value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
     pub raise_level_after: Duration,
+    #[command(flatten)]
+    pub dns: dns::DnsArguments,
     /// Receives a JSON event for each failover that touches this owner's workloads
     #[arg(long, env = "HANSE_NOTIFY_URL", hide_env_values = true)]
     pub notify_url: Option<String>,
@@ -254,6 +257,7 @@ pub struct Settings {
     /// What pods get a fence of; `None` if this host makes none.
     pub fence: Option<FenceImage>,
     pub isolation: Isolation,
+    pub dns: dns::DnsSettings,
     /// The other owners that may host a workload without `placement.owners`; `None` for any.
     pub default_owners: Option<BTreeSet<OwnerName>>,
 }
@@ -291,6 +295,7 @@ impl RunArguments {
                 cluster_networks: self.cluster_networks.clone(),
             },
             default_owners: self.default_owners()?,
+            dns: self.dns.settings(&self.name, &self.owner)?,
         })
     }
 

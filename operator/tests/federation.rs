@@ -393,6 +393,7 @@ fn template(name: &str, owner: &str, directory: &TempDir) -> Settings {
         fence: None,
         isolation: hanse_core::isolation::Isolation::default(),
         default_owners: None,
+        dns: hanse_operator::settings::dns::DnsSettings::default(),
     }
 }
 

@@ -30,6 +30,7 @@ const MODULES: &[&str] = &[
     "observe",
     "realize",
     "report",
+    "names",
     "ops",
     "fence",
     "backup",

@@ -64,6 +64,7 @@ fn newcomer(data_dir: &std::path::Path) -> Settings {
         fence: None,
         isolation: hanse_core::isolation::Isolation::default(),
         default_owners: None,
+        dns: hanse_operator::settings::dns::DnsSettings::default(),
     }
 }
 

@@ -19,3 +19,4 @@ podAnnotations: {example.com/team: platform}
 priorityClassName: system-cluster-critical
 tolerations: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
 timings: {lease: 6s, heartbeat: 2s}
+dns: {zones: [apps.acme.example, apps.beta.example=beta], externalZones: [acme.example], probeNetworks: [10.0.0.0/8]}

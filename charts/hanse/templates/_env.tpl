@@ -107,6 +107,26 @@
 - name: HANSE_DEFAULT_OWNERS
   value: {{ join "," .Values.placement.defaultOwners | quote }}
 {{- end }}
+{{- with (.Values.dns).zones }}
+- name: HANSE_DNS_ZONES
+  value: {{ join "," . | quote }}
+{{- end }}
+{{- with (.Values.dns).externalZones }}
+- name: HANSE_DNS_EXTERNAL_ZONES
+  value: {{ join "," . | quote }}
+{{- end }}
+{{- with (.Values.dns).nameServers }}
+- name: HANSE_DNS_NAME_SERVERS
+  value: {{ join "," . | quote }}
+{{- end }}
+{{- with (.Values.dns).probeNetworks }}
+- name: HANSE_DNS_PROBE_NETWORKS
+  value: {{ join "," . | quote }}
+{{- end }}
+{{- if (.Values.dns).zones }}
+- name: HANSE_DNS_RATE_LIMIT
+  value: {{ dig "rateLimit" 1000 .Values.dns | int | quote }}
+{{- end }}
 - name: HANSE_LOG_FORMAT
   value: {{ .Values.log.format | quote }}
 - name: RUST_LOG

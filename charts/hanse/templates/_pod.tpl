@@ -56,6 +56,10 @@ spec:
         {{- end }}
         - name: admin
           containerPort: 7444
+        {{- if (.Values.dns).zones }}
+        - {name: dns, containerPort: 7453, protocol: UDP}
+        - {name: dns-tcp, containerPort: 7453, protocol: TCP}
+        {{- end }}
       # /healthz answers as soon as the process runs, also while a newcomer waits for a voter to admit it. So the
       # kubelet never restarts an operator because other members are unreachable. /readyz answers yes once the
       # federation has told the operator what it needs to know.

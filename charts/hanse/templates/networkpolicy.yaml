@@ -12,6 +12,11 @@ spec:
   # Outgoing connections are not restricted: other members can have any address, and no label selects the API server.
   policyTypes: [Ingress]
   ingress:
+    {{- if (.Values.dns).zones }}
+    - ports:
+        - {protocol: UDP, port: 7453}
+        - {protocol: TCP, port: 7453}
+    {{- end }}
     - ports:
         - {protocol: TCP, port: peer}
       {{- with .Values.networkPolicy.peerFrom }}

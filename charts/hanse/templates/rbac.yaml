@@ -157,6 +157,11 @@ metadata:
   labels:
     {{- include "hanse.labels" . | nindent 4 }}
 rules:
+  {{- if (.Values.dns).externalZones }}
+  - apiGroups: [externaldns.k8s.io]
+    resources: [dnsendpoints]
+    verbs: [get, create, patch]
+  {{- end }}
   # `kubectl hanse invite` creates a Secret as a request. The operator writes the invitation into it.
   - apiGroups: [""]
     resources: [secrets]

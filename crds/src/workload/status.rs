@@ -6,6 +6,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::traffic::TrafficStatus;
 use crate::{
     condition::Condition,
     schema::{self, DNS_LABEL, MAX_SAFE_INTEGER, REASON},
@@ -33,6 +34,11 @@ pub struct FederatedWorkloadStatus {
     #[schemars(length(max = 1000), inner(length(min = 1, max = 63)))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub secret_readers: Vec<String>,
+    /// The answers for the names in `spec.traffic`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub traffic: Vec<TrafficStatus>,
     /// Replicas asked for, over all members.
     #[serde(default)]
     #[schemars(range(min = 0, max = 100_000_000))]

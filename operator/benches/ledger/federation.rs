@@ -174,6 +174,7 @@ fn settings(name: &str, entry: Entry, votes: Votes, directory: &Path) -> Result<
         fence: None,
         isolation: hanse_core::isolation::Isolation::default(),
         default_owners: None,
+        dns: hanse_operator::settings::dns::DnsSettings::default(),
     })
 }
 

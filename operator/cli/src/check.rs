@@ -1,6 +1,6 @@
 //! `kubectl hanse check`: whether this cluster can run Hanse, and whether an installation is sound.
 
-use std::time::Duration;
+use std::{net::IpAddr, time::Duration};
 
 use clap::Args;
 use hanse_core::inquiry::Answer;
@@ -21,6 +21,7 @@ use crate::{
 };
 
 mod cluster;
+mod delegation;
 mod line;
 mod member;
 
@@ -37,6 +38,9 @@ pub(crate) struct Check {
     /// The storage class that you will set as `persistence.storageClassName`; else the cluster's default.
     #[arg(long, value_name = "NAME")]
     storage_class: Option<String>,
+    /// The resolver for checking the delegation of DNS zones; else the first in /etc/resolv.conf.
+    #[arg(long, value_name = "IP")]
+    resolver: Option<IpAddr>,
     /// How the answer is written.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
@@ -63,6 +67,7 @@ pub(crate) async fn run(
     if installed {
         checks.extend(cluster::installation(&client, namespace).await);
         checks.extend(of_member(&client, namespace, check.timeout).await);
+        checks.extend(delegation::lines(&client, namespace, check.resolver).await);
     } else {
         checks.push(cluster::storage_class(&client, check.storage_class.as_deref()).await);
         checks.push(cluster::installer_rights(&client, namespace).await?);

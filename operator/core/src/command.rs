@@ -17,6 +17,7 @@ use crate::{
     state::{Basis, CircleRef, KeyShare, NextKey, OutageCost, Surge},
     timings::Timings,
     workload::{GroupKind, ManifestId, Share, Versions, WorkloadSpec, is_default},
+    zone::Zones,
 };
 
 mod signed;
@@ -253,6 +254,11 @@ pub enum Command {
         /// The key.
         next: NextKey,
     },
+    /// The issuer answers for these DNS zones, and is to be told their names.
+    PublishZones {
+        /// All its zones.
+        zones: Zones,
+    },
     /// Keys for Secrets are to be encrypted to this public key of the issuer.
     PublishRecipient {
         /// A recipient of age.
@@ -343,6 +349,7 @@ impl Command {
             | Self::RotateKey { .. }
             | Self::PublishRecipient { .. }
             | Self::ShareKey { .. } => (Lane::Member, Level::TRUST),
+            Self::PublishZones { .. } => (Lane::Member, Level::TRAFFIC),
             Self::HandOver { .. } => (Lane::Leader, Level::TRUST),
             Self::Fail { .. } => (Lane::Member, Level::TASKS_FAIL),
             Self::Try { .. } => (Lane::Member, Level::TRIALS),

@@ -252,6 +252,7 @@ pub fn report(
         phase: worst.0,
         ready,
         runs: objects.iter().filter_map(|it| it.object).any(kinds::runs),
+        endpoints: None,
         rolls_out: objects
             .iter()
             .filter_map(|it| it.object)

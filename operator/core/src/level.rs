@@ -107,6 +107,9 @@ impl Level {
     /// keys, and Secrets are sealed.
     pub const TRUST: Self = Self(3);
 
+    /// Workloads have host names, and members publish their DNS zones.
+    pub const TRAFFIC: Self = Self(3);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(3);
 

@@ -79,6 +79,8 @@ pub mod statement;
 pub mod strict;
 pub mod suspicion;
 pub mod timings;
+pub mod traffic;
 pub mod trial;
 pub mod voucher;
 pub mod workload;
+pub mod zone;

@@ -29,7 +29,9 @@ use crate::{
     state::{Lease, Removal, Seat, State, Succession},
     suspicion::Suspects,
     timings::Timings,
+    traffic::Routed,
     workload::{ManifestId, Share, is_default},
+    zone::Zones,
 };
 
 mod absent;
@@ -37,6 +39,7 @@ mod encode;
 mod host;
 mod kept;
 mod members;
+mod names;
 mod owned;
 mod packed;
 mod parts;
@@ -45,6 +48,7 @@ mod slices;
 mod update;
 
 pub use host::{HostStanding, HostState, PlacementPhase, PlacementReport};
+pub use names::NameStanding;
 pub use owned::OwnedWorkload;
 pub use parts::{Known, Parts};
 pub(crate) use rows::placement as placement_of;
@@ -71,6 +75,9 @@ pub struct Slice {
     /// What the planner found for workloads with the same needs, by the numbers in their diagnoses.
     #[serde(default)]
     pub findings: OrdMap<u64, Arc<Findings>>,
+    /// The workloads with a host name in this member's zones.
+    #[serde(default, skip_serializing_if = "OrdMap::is_empty")]
+    pub names: OrdMap<WorkloadKey, Arc<Routed>>,
 }
 
 /// The ledger and its voters.
@@ -140,6 +147,9 @@ pub struct MemberView {
     pub seat: Option<Seat>,
     /// How many placements it has.
     pub placements: usize,
+    /// The DNS zones that it answers for.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub zones: Zones,
 }
 
 /// What a leader hears of one member. No entry of the ledger says it, and thousands of members may fall silent at once: others are told this

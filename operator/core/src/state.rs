@@ -397,6 +397,7 @@ impl State {
             Command::Withdraw { motion } => self.withdraw(&issuer, &motion),
             Command::RotateKey { next } => self.rotate_key(&issuer, next),
             Command::PublishRecipient { recipient } => self.publish_recipient(&issuer, recipient),
+            Command::PublishZones { zones } => self.publish_zones(&issuer, zones),
             Command::ShareKey { circle, shares } => self.share_key(index, circle, shares),
             Command::HandOver { handover } => self.hand_over(handover),
             Command::SetTimings { timings } => self.set_timings(index, timings),

@@ -14,6 +14,7 @@ use crate::{
         Signature, WorkloadKey,
     },
     state::{CircleRef, Removal, State},
+    traffic::Claim,
 };
 
 /// A fact about the ledger.
@@ -48,6 +49,16 @@ pub enum Statement {
     /// The [`Readers`](crate::state::Readers) of `circle` have the hash `digest`.
     Readers {
         circle: Box<CircleRef>,
+        digest: Digest,
+    },
+    /// `key` is the key of an allowed member with a placement or removal of `workload`.
+    Hosts {
+        workload: WorkloadKey,
+        key: PublicKey,
+    },
+    /// The [`Claim`] of `workload` has the hash `digest`.
+    Claim {
+        workload: WorkloadKey,
         digest: Digest,
     },
     /// All members of `owner` are revoked.
@@ -99,6 +110,19 @@ impl Statement {
             Self::Readers { circle, digest } => state
                 .readers(circle)
                 .is_some_and(|it| it.digest() == *digest),
+            Self::Claim { workload, digest } => state.workloads.get(workload).is_some_and(|row| {
+                !row.removed && Claim::of(&row.spec, row.born).digest() == *digest
+            }),
+            Self::Hosts { workload, key } => state
+                .member_of(key)
+                .zip(state.workloads.get(workload))
+                .is_some_and(|((name, host), row)| {
+                    row.spec
+                        .placement
+                        .owners
+                        .allow(&workload.owner, &host.owner)
+                        && state.hosts_of(workload).any(|it| it == name)
+                }),
             Self::Expelled { owner } => !state.has_members(owner),
             Self::Seats { addresses } => {
                 let voters = state
@@ -127,10 +151,15 @@ impl Statement {
         match self {
             Self::Deleted { workload, .. } => is_of(&workload.owner),
             Self::Readers { circle, .. } => is_of(&circle.owner),
+            Self::Hosts { workload, .. } => state
+                .members
+                .get(asker)
+                .is_some_and(|row| row.zones.0.values().any(|it| it.owner == workload.owner)),
             Self::Removal { host, .. } | Self::Epoch { host, .. } => host == asker,
             // The asker of `Current` has the signed command already.
             Self::Current { .. }
             | Self::Author { .. }
+            | Self::Claim { .. }
             | Self::Expelled { .. }
             | Self::Seats { .. } => true,
         }

@@ -50,6 +50,7 @@ mod pods;
 mod preference;
 mod references;
 mod retention;
+mod routes;
 mod rules;
 mod scale;
 mod sealed;
@@ -87,6 +88,7 @@ pub use preference::{
 };
 pub use references::references;
 pub use retention::{Departure, EXTERNAL_ANNOTATION};
+pub use routes::{DEFAULT_TTL, MAX_ROUTES, Route, RoutePolicy, RouteProbe, RouteTarget};
 pub use rules::{Adopt, Conflicts, ON_IMMUTABLE_ANNOTATION, OnImmutable, VolumePolicy, Volumes};
 pub use scale::{SCALE_ANNOTATION, ScalePath, ScalePaths, has_custom_kind};
 pub use sealed::{MissingValue, REFERENCE_ANNOTATION, SEAL_ANNOTATION, Sealed, Values};
@@ -280,6 +282,9 @@ pub struct WorkloadSpec {
     /// The values of its Secrets. They are not part of the digest either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<Box<Sealed>>,
+    /// The host names that lead to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub traffic: Vec<Route>,
 }
 
 /// For serde: what is as usual is not written.
@@ -315,6 +320,7 @@ impl WorkloadSpec {
             bundle: None,
             edition: Level::FIRST,
             sealed: None,
+            traffic: Vec::new(),
         };
         spec.check(namespace)?;
         Ok(spec)
@@ -394,6 +400,7 @@ impl WorkloadSpec {
                 Level::CHOICES,
             ),
             (stops, Level::STOPS),
+            (!self.traffic.is_empty(), Level::TRAFFIC),
             (
                 self.sealed.is_some() || self.placement.owners.0.is_some(),
                 Level::TRUST,

@@ -365,6 +365,7 @@ impl SimulatedMember {
             fence: None,
             isolation: hanse_core::isolation::Isolation::default(),
             default_owners: None,
+            dns: hanse_operator::settings::dns::DnsSettings::default(),
         }
     }
 }

@@ -21,6 +21,7 @@ use serde_json::json;
 /// A federation of one member at `index`; its key is that of seed 1.
 pub(crate) fn slice(owner: &str, member: &str, index: u64) -> Slice {
     let view = MemberView {
+        zones: hanse_core::zone::Zones::default(),
         vouched: false,
         owner: owner.parse().unwrap(),
         key: PrivateKey::from_seed(&[1; 32]).public(),
@@ -36,6 +37,7 @@ pub(crate) fn slice(owner: &str, member: &str, index: u64) -> Slice {
         placements: 0,
     };
     Slice {
+        names: OrdMap::new(),
         federation: FederationView {
             id: FederationId([1; 16]),
             index,

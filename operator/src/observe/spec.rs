@@ -55,6 +55,7 @@ pub(super) fn copied_spec(
         priority: spec.priority,
         preemptible: spec.preemptible,
         health: same::read("health", &spec.health)?,
+        traffic: same::read("traffic", &spec.traffic)?,
         bundle: same::read("bundle", &spec.bundle)?.pop(),
         overrides,
         suspend: spec.suspend,
@@ -189,6 +190,7 @@ pub(crate) fn object_of(spec: &WorkloadSpec) -> FederatedWorkloadSpec {
         priority: spec.priority,
         preemptible: spec.preemptible,
         health: same::write(&spec.health),
+        traffic: same::write(&spec.traffic),
         bundle: same::write(spec.bundle.as_slice()).pop(),
     }
 }

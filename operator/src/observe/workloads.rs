@@ -318,6 +318,15 @@ impl Observer<'_> {
             owned,
             object: object.as_deref(),
         };
+        if let Decision::Put { spec, .. } = &decision
+            && let Some(number) = slice.misspelt_name(key, spec)
+        {
+            let message = format!(
+                "`traffic[{number}].host` is in no member's zones and would replace a working name: correct it, or add its zone to the chart value `dns.zones`"
+            );
+            round.complain("InvalidSpec", message);
+            return Ok(Step::Finished(Next::Retry));
+        }
         let synced = newest(written.as_ref().and_then(|it| it.synced), memory.synced);
         if !self
             .is_proven(&round, &slice, &decision, synced.map(|it| it.generation))

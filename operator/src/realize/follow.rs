@@ -15,6 +15,7 @@ use tracing::warn;
 use super::{
     autoscalers::Autoscalers,
     contest::Contests,
+    exposure::Exposures,
     host::Host,
     inventory::{self, Inventory},
     live::Live,
@@ -56,6 +57,7 @@ pub async fn run(
         terms: terms.clone(),
         circles: Circles::new(uplink.clone()),
         certified_removals: Mutex::default(),
+        exposures: Exposures::default(),
         authors: Authors::new(membership.clone(), uplink.clone()),
         objects: Objects::new(cluster.client.clone()),
         live: Live::new(cluster.client.clone(), agenda.clone(), stop.clone()),

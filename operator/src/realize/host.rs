@@ -11,6 +11,7 @@ use hanse_core::{
     id::{Generation, WorkloadKey},
     slice::{AssignedPlacement, PlacementPhase, PlacementReport, Reports, Slice},
     state::Removal,
+    traffic::SignedEndpoints,
     workload::ManifestId,
 };
 use parking_lot::Mutex;
@@ -20,6 +21,7 @@ use tracing::warn;
 use super::{
     autoscalers::Autoscalers,
     contest::Contests,
+    exposure::Exposures,
     inventory::{self, Inventory},
     live::Live,
     marked,
@@ -36,6 +38,7 @@ use crate::{
     authors::Authors,
     cluster::{CallError, Cluster, agenda::Agenda},
     observe::Terms,
+    replicate::witness::OwnMember as _,
     seal::Circles,
     uplink::Uplink,
 };
@@ -50,6 +53,7 @@ pub(super) struct Host {
     /// The removals under way that most voters have confirmed.
     pub(super) certified_removals: Mutex<BTreeMap<WorkloadKey, Removal>>,
     pub(super) objects: Objects,
+    pub(super) exposures: Exposures,
     pub(super) live: Live,
     pub(super) waits: Waits,
     pub(super) agenda: Agenda<WorkloadKey>,
@@ -94,6 +98,7 @@ impl Host {
     pub(super) fn forget(&self, key: &WorkloadKey) {
         self.applied.lock().remove(key);
         self.rules.lock().remove(key);
+        self.exposures.forget(key);
         self.unready_since.lock().remove(key);
     }
 
@@ -186,8 +191,36 @@ impl Host {
         heirs
     }
 
+    /// Adds the signed addresses. A host without them is not ready, so that a drain waits for its load balancer.
+    fn add_endpoints(&self, key: &WorkloadKey, report: &mut PlacementReport) {
+        let Some((by_name, slice)) = self
+            .exposures
+            .endpoints(key, &self.live, report.ready)
+            .zip(self.slice())
+        else {
+            return;
+        };
+        if report.phase == PlacementPhase::Ready
+            && let Some((host, _)) = by_name.iter().find(|(_, it)| it.addresses.is_empty())
+        {
+            report.phase = PlacementPhase::Applied;
+            report.message =
+                format!("the target of '{host}' has no address from its load balancer yet");
+        }
+        let ring = self.uplink.ring();
+        let signer = ring.known(|it| {
+            slice
+                .members
+                .get(&self.cluster.member)
+                .is_some_and(|row| row.key == *it)
+        });
+        report.endpoints =
+            Some(SignedEndpoints::sign(&slice.federation.id, key, by_name, signer).into());
+    }
+
     /// Reports a placement. A failure is logged once, not with each attempt.
-    pub(super) fn report(&self, key: &WorkloadKey, report: PlacementReport) {
+    pub(super) fn report(&self, key: &WorkloadKey, mut report: PlacementReport) {
+        self.add_endpoints(key, &mut report);
         let mut reports = self.reports.lock();
         let before = reports.placements.get(key);
         if before.is_some_and(|before| **before == report) {
@@ -219,6 +252,7 @@ impl Host {
         let before = reports.placements.len();
         for key in workloads.filter(|key| !is_here(key)) {
             reports.placements.remove(key);
+            self.exposures.forget(key);
         }
         if reports.placements.len() != before {
             self.live

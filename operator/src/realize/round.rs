@@ -27,6 +27,7 @@ use self::{evict::Scope, limits::Unadmitted};
 use super::{
     apply::Applied,
     build::{Built, build},
+    exposure::RESOLVE_EVERY,
     findings::{Findings, WATCH_FAILED},
     host::Host,
     inventory::{self, Inventory},
@@ -77,6 +78,20 @@ impl Host {
             && !self.undo_forged_epoch(&slice, &key, epoch).await
         {
             return Next::Retry;
+        }
+        let moves_away = placement.map_or_else(
+            || removal.is_some_and(|it| !it.deleted && !it.stops),
+            |it| it.prepared,
+        );
+        if moves_away && let Some(wait) = self.exposures.leave(&key) {
+            if let Some(removal) = removal {
+                self.report_removal(
+                    &key,
+                    removal.epoch,
+                    "its pods stay until resolvers have forgotten their address",
+                );
+            }
+            return Next::After(wait);
         }
         match (placement, removal) {
             (Some(placement), _) => Box::pin(self.realize(&slice, &key, placement)).await,
@@ -156,8 +171,10 @@ impl Host {
         }
         let tasks = tasks_here(&verified);
         self.learn_rules(&verified);
+        self.exposures.learn(&verified);
         let addresses = stale_addresses(&verified);
         let findings = self.apply_and_note(key, build(verified)).await;
+        let resolves = self.exposures.resolve(key, &self.live).await;
         let mut report = self.assess(key, placement);
         findings.explain(&mut report);
         let asks_again = !findings.has_refusals() && self.ask_pods(key, &mut report).await;
@@ -179,6 +196,8 @@ impl Host {
         }
         match findings.next(asks_again) {
             Next::After(wait) if asks_again => Next::After(wait + self.crowding()),
+            Next::Done if resolves => Next::After(RESOLVE_EVERY),
+            Next::After(wait) if resolves => Next::After(wait.min(RESOLVE_EVERY)),
             next => next,
         }
     }
@@ -566,6 +585,7 @@ impl Host {
             phase: PlacementPhase::Removing,
             ready: 0,
             runs: true,
+            endpoints: None,
             rolls_out: false,
             desired: None,
             scaled_by: None,

@@ -16,7 +16,7 @@ use tracing::warn;
 
 use super::{
     standing::{Standing, differs},
-    workload,
+    traffic, workload,
     write::{AFTER_FAILURE, PACE, write},
 };
 use crate::{
@@ -156,6 +156,13 @@ impl Workloads<'_> {
         } else if question.owned.is_none_or(|it| it.spec.sealed.is_none()) {
             after.secret_readers.clear();
         }
+        traffic::fill(
+            &mut after,
+            &slice,
+            &key,
+            standing.quorate,
+            self.cluster.clock.now(),
+        );
         if object.status.as_ref() == Some(&after) {
             return Ok(false);
         }
@@ -203,7 +210,9 @@ fn changed<'a>(last: &'a Slice, newest: &'a Slice) -> impl Iterator<Item = &'a W
             || (is_drilled && last.has_drilled(row) != newest.has_drilled(row))
     });
     let changed = newest.changed_workloads(last);
-    changed.chain(found.map(|(key, _)| key))
+    changed
+        .chain(found.map(|(key, _)| key))
+        .chain(traffic::affected(last, newest))
 }
 
 #[cfg(test)]

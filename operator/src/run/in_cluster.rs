@@ -12,6 +12,7 @@ use super::{Attachment, RealizeMetrics};
 use crate::{
     cluster::{AnswersKept, Backlog, Cluster, Elector, Local},
     environment::Environment,
+    names,
     observe::{self, AllProblems},
     ops::{notify, webhook::Webhook},
     realize,
@@ -104,6 +105,7 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
         keys,
         peers,
         uplink,
+        catalog,
         stop,
     } = member;
     let cluster = local_cluster(settings, environment, client);
@@ -136,6 +138,15 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
         observe::report_capacity(&cluster.client, uplink, settings.capacity, stop),
         realize::run(&cluster, uplink, &terms, membership, metrics, stop),
         report::run(&cluster, uplink, &reported, stop),
+        stop.run_until_cancelled(Box::pin(names::publish_zones(
+            uplink,
+            &settings.name,
+            &settings.dns.zones
+        ))),
+        stop.run_until_cancelled(Box::pin(names::keep_dns_endpoints(
+            &cluster,
+            catalog.subscribe()
+        ))),
         notify::run(&cluster, uplink, &local, webhook, stop),
     );
 }

@@ -418,6 +418,7 @@ fn expected(
     });
     expected.map(|(workload, mut report)| {
         report.message = bounded(&report.message);
+        report.endpoints.take_if(|it| !it.is_bounded());
         report.scaled_by = report.scaled_by.as_deref().map(bounded);
         (workload, report)
     })
@@ -451,6 +452,7 @@ mod tests {
             phase: PlacementPhase::Ready,
             ready: 1,
             runs: true,
+            endpoints: None,
             rolls_out: false,
             desired: None,
             scaled_by: Some(long.clone()),

@@ -399,6 +399,7 @@ fn a_placement_is_as_good_as_its_worst_object() {
         phase,
         ready,
         runs,
+        endpoints: None,
         rolls_out: false,
         desired: None,
         scaled_by: None,

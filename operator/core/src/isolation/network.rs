@@ -17,6 +17,20 @@ pub struct Network {
 pub struct InvalidNetwork;
 
 impl Network {
+    /// Whether `address` is in the range.
+    #[must_use]
+    pub fn contains(&self, address: IpAddr) -> bool {
+        match (self.address, address) {
+            (IpAddr::V4(first), IpAddr::V4(other)) => {
+                (first.to_bits() ^ other.to_bits()).leading_zeros() >= self.prefix
+            }
+            (IpAddr::V6(first), IpAddr::V6(other)) => {
+                (first.to_bits() ^ other.to_bits()).leading_zeros() >= self.prefix
+            }
+            _ => false,
+        }
+    }
+
     /// Whether its addresses are IPv6.
     #[must_use]
     pub fn is_ipv6(&self) -> bool {

@@ -43,6 +43,7 @@ fn member(row: &str) -> (String, Member) {
         kinds: None,
         versions: None,
         forbidden_kinds: None,
+        zones: crate::zone::Zones::default(),
         trust: crate::state::MemberTrust::default(),
         seat: Some(Seat {
             node,

@@ -82,6 +82,7 @@ mod tests {
                 phase,
                 ready,
                 runs: true,
+                endpoints: None,
                 rolls_out: false,
                 desired: None,
                 scaled_by: None,

@@ -1,10 +1,13 @@
 //! How a workload stands on one member: what was decided, and what the member says of it.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
     id::{Epoch, Generation},
     reason::Reason,
+    traffic::SignedEndpoints,
 };
 
 /// How one workload stands on one member.
@@ -109,6 +112,9 @@ pub struct PlacementReport {
     pub scaled_by: Option<String>,
     /// The object that is furthest from ready, and why; empty when all are ready. At most 1,024 characters.
     pub message: String,
+    /// The addresses for `spec.traffic`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoints: Option<Arc<SignedEndpoints>>,
 }
 
 impl PlacementReport {

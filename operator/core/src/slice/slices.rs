@@ -6,13 +6,14 @@ use imbl::{OrdMap, OrdSet};
 
 use super::{
     AssignedPlacement, FederationView, OwnedWorkload, Slice, Standing, encode::Recent,
-    members::MemberList, rows, set,
+    members::MemberList, names::routed, rows, set,
 };
 use crate::{
     id::{MemberName, OwnerName, WorkloadKey},
     per_host::changed_keys,
     schedule::Findings,
     state::{Removal, State},
+    traffic::Routed,
 };
 
 /// The slices of all members, as of one state and one standing. A clone costs nothing.
@@ -39,12 +40,15 @@ pub struct Slices {
 struct OfHost {
     placements: OrdMap<WorkloadKey, Arc<AssignedPlacement>>,
     removals: OrdMap<WorkloadKey, Removal>,
+    names: OrdMap<WorkloadKey, Arc<Routed>>,
 }
 
 /// What each member of one owner receives.
 #[derive(Debug, Clone, Default)]
 struct OfOwner {
     members: OrdSet<MemberName>,
+    /// The members, of any owner, with a zone for this owner.
+    name_servers: OrdSet<MemberName>,
     workloads: OrdMap<WorkloadKey, Arc<OwnedWorkload>>,
     findings: OrdMap<u64, Arc<Findings>>,
 }
@@ -122,6 +126,7 @@ impl Slices {
             removals: host.removals,
             workloads: owner.workloads,
             findings: owner.findings,
+            names: host.names,
         })
     }
 
@@ -132,7 +137,9 @@ impl Slices {
         let standing = mem::replace(&mut self.standing, standing);
         let mut news = News::default();
         self.tell_hosts(&state, &mut news);
-        self.tell_owners(&state, &standing, &mut news);
+        let mut workloads = self.tell_owners(&state, &standing, &mut news);
+        workloads.extend(self.follow_zones(&state));
+        self.tell_name_servers(&workloads, &mut news);
         self.tell_findings(&standing, &mut news);
         self.list_members(&state, &standing, &mut news);
         self.tell_federation(&mut news);
@@ -160,7 +167,13 @@ impl Slices {
         }
     }
 
-    fn tell_owners(&mut self, before: &State, heard: &Standing, news: &mut News) {
+    /// Returns the workloads that name servers may see differently now.
+    fn tell_owners(
+        &mut self,
+        before: &State,
+        heard: &Standing,
+        news: &mut News,
+    ) -> BTreeSet<WorkloadKey> {
         let (now, hearing) = (&self.state, &self.standing);
         let mut workloads = now.decided_since(before);
         workloads.extend(hearing.reports.changed_since(&heard.reports));
@@ -172,10 +185,83 @@ impl Slices {
             let here = now.placements.at(host).chain(now.prepared.at(host));
             workloads.extend(here.chain(now.removals.at(host)));
         }
+        let mut served = BTreeSet::new();
         for key in workloads {
             let table = self.owners.entry(key.owner.clone()).or_default();
             if set(&mut table.workloads, key, rows::workload(now, hearing, key)) {
                 news.owners.insert(key.owner.clone());
+            }
+            if !table.name_servers.is_empty() {
+                served.insert(key.clone());
+            }
+        }
+        served
+    }
+
+    /// Empties the names of each member whose zones changed. Returns the workloads to fill them from.
+    fn follow_zones(&mut self, before: &State) -> Vec<WorkloadKey> {
+        let mut workloads = Vec::new();
+        for name in changed_keys(&before.members, &self.state.members) {
+            let [old, new] = [before, &self.state].map(|it| {
+                it.members
+                    .get(name)
+                    .map(|row| row.zones.clone())
+                    .unwrap_or_default()
+            });
+            if old == new {
+                continue;
+            }
+            self.hosts.entry(name.clone()).or_default().names.clear();
+            for zone in old.0.into_values() {
+                self.owners
+                    .entry(zone.owner)
+                    .or_default()
+                    .name_servers
+                    .remove(name);
+            }
+            for zone in new.0.into_values() {
+                let table = self.owners.entry(zone.owner).or_default();
+                table.name_servers.insert(name.clone());
+                workloads.extend(table.workloads.keys().cloned());
+            }
+        }
+        workloads
+    }
+
+    fn tell_name_servers(&mut self, workloads: &BTreeSet<WorkloadKey>, news: &mut News) {
+        let describe = |name: &MemberName| {
+            self.state
+                .members
+                .get(name)
+                .map(|row| (&row.owner, &row.attributes))
+        };
+        let is_silent = |name: &MemberName| self.standing.suspects.silent.contains(name);
+        for key in workloads {
+            let Some(table) = self.owners.get(&key.owner) else {
+                continue;
+            };
+            let row = table
+                .workloads
+                .get(key)
+                .and_then(|it| routed(it, describe, is_silent))
+                .map(Arc::new);
+            for server in &table.name_servers {
+                let Some(member) = self.state.members.get(server) else {
+                    continue;
+                };
+                let served = row.clone().filter(|it| {
+                    it.claim
+                        .routes
+                        .iter()
+                        .any(|route| member.zones.serve(&key.owner, &route.host))
+                });
+                if set(
+                    &mut self.hosts.entry(server.clone()).or_default().names,
+                    key,
+                    served,
+                ) {
+                    news.members.insert(server.clone());
+                }
             }
         }
     }

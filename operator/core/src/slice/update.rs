@@ -17,6 +17,7 @@ use crate::{
     id::{MemberName, WorkloadKey},
     schedule::Findings,
     state::Removal,
+    traffic::Routed,
 };
 
 /// The differences of one table: rows set, and rows gone.
@@ -117,6 +118,9 @@ pub struct Difference {
     /// Changes of what the planner found.
     #[serde(default)]
     pub findings: TableDifference<u64, Arc<Findings>>,
+    /// Changes of the names in its zones.
+    #[serde(default, skip_serializing_if = "TableDifference::is_empty")]
+    pub names: TableDifference<WorkloadKey, Arc<Routed>>,
     /// Placements and workloads of which something else changes than the specification.
     #[serde(default, skip_serializing_if = "Parts::is_empty")]
     pub parts: Parts,
@@ -133,6 +137,7 @@ impl Difference {
             removals: TableDifference::between(&from.removals, &to.removals),
             workloads: TableDifference::between(&from.workloads, &to.workloads),
             findings: TableDifference::between(&from.findings, &to.findings),
+            names: TableDifference::between(&from.names, &to.names),
             parts: Parts::default(),
         }
     }
@@ -149,7 +154,8 @@ impl Difference {
             && self.placements.is_empty()
             && self.removals.is_empty()
             && self.workloads.is_empty()
-            && self.findings.is_empty())
+            && self.findings.is_empty()
+            && self.names.is_empty())
     }
 }
 
@@ -179,6 +185,7 @@ impl Slice {
                 difference.removals.apply(&mut slice.removals);
                 difference.workloads.apply(&mut slice.workloads);
                 difference.findings.apply(&mut slice.findings);
+                difference.names.apply(&mut slice.names);
                 (slice, difference.parts)
             }
         };

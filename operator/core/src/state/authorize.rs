@@ -115,6 +115,7 @@ impl State {
             | Command::Withdraw { .. }
             | Command::RotateKey { .. }
             | Command::PublishRecipient { .. }
+            | Command::PublishZones { .. }
             | Command::Volunteer { .. }
             | Command::ChangeAddress { .. }
             | Command::PublishGrants { .. }

@@ -17,6 +17,7 @@ use crate::{
     shared,
     voucher::Voucher,
     workload::{GroupKind, ManifestId, Share, Versions, WorkloadSpec, is_default},
+    zone::Zones,
 };
 
 /// An issuer's numbering.
@@ -98,6 +99,9 @@ pub struct Member {
     /// Its endorsement and further keys.
     #[serde(default, skip_serializing_if = "is_default")]
     pub trust: MemberTrust,
+    /// The DNS zones that it answers for.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub zones: Zones,
     /// Its seat in the Raft group, where it offered to vote.
     pub seat: Option<Seat>,
     /// Its right to run what it was given.

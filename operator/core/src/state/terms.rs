@@ -10,6 +10,7 @@ use crate::{
     level::Level,
     timings::Timings,
     workload::{GroupKind, Versions},
+    zone::Zones,
 };
 
 /// The most kinds of one member: several times what a cluster full of operators serves.
@@ -84,6 +85,16 @@ impl State {
             member.attributes = attributes;
             member.generation = Generation(index);
         }
+        Ok(())
+    }
+
+    pub(super) fn publish_zones(
+        &mut self,
+        issuer: &MemberName,
+        zones: Zones,
+    ) -> Result<(), Rejection> {
+        zones.check().map_err(Rejection::invalid)?;
+        self.member_mut(issuer)?.zones = zones;
         Ok(())
     }
 

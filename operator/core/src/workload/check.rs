@@ -195,6 +195,7 @@ impl WorkloadSpec {
         self.check_timetable()?;
         self.check_stops(!self.has_edition())?;
         self.check_bundle()?;
+        self.check_routes()?;
         self.placement.owners.check()?;
         self.check_fencing()?;
         self.check_requirements()?;
@@ -208,6 +209,7 @@ impl WorkloadSpec {
     /// What the author's operator checks besides, and the ledger does not: builds that do not know these rules apply a workload alike.
     pub fn check_as_author(&self) -> Result<(), SpecError> {
         self.check_expression()?;
+        self.check_routes()?;
         self.placement.check_domicile()?;
         self.check_schedules()?;
         self.check_parts()?;

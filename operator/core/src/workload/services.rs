@@ -82,7 +82,7 @@ impl Manifest {
 }
 
 /// Whether `service` selects pods of `backend`.
-fn selects(service: &Manifest, backend: &Manifest) -> bool {
+pub(super) fn selects(service: &Manifest, backend: &Manifest) -> bool {
     let selector = service.object()["spec"]["selector"]
         .as_object()
         .unwrap_or_default();

@@ -39,6 +39,7 @@ fn reported(host: HostStanding, phase: PlacementPhase, message: &str) -> HostSta
         phase,
         ready: 0,
         runs: true,
+        endpoints: None,
         rolls_out: false,
         desired: None,
         scaled_by: None,

@@ -41,6 +41,7 @@ impl Hosts {
                 },
                 ready: u32::from(!refuses),
                 runs: !refuses || self.still_runs,
+                endpoints: None,
                 rolls_out: false,
                 desired: None,
                 scaled_by: None,

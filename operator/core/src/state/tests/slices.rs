@@ -90,6 +90,7 @@ fn report(epoch: Epoch, generation: Generation, ready: u32) -> Arc<PlacementRepo
         phase: PlacementPhase::Applied,
         ready,
         runs: true,
+        endpoints: None,
         rolls_out: false,
         desired: None,
         scaled_by: None,

@@ -1,0 +1,14 @@
+//! The addresses that a host name leads to.
+//!
+//! Hosts sign their [`Endpoint`]s. The leader joins them into a [`Routed`] row for each workload. A name server verifies the row,
+//! [chooses](Routed::choose) the hosts, and answers from its [`Directory`].
+
+mod directory;
+mod endpoints;
+mod routed;
+#[cfg(test)]
+mod tests;
+
+pub use directory::{Directory, Entry, Listing};
+pub use endpoints::{Endpoint, MAX_ADDRESSES, SignedEndpoints, external_addresses, is_public};
+pub use routed::{Backend, Claim, Presence, Routed};

@@ -1,0 +1,203 @@
+//! `spec.traffic`: the host names that lead to a workload. The JSON is the same as users write it.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Manifest, SpecError, WorkloadSpec, items::check_items, services::selects};
+use crate::zone::is_host_name;
+
+/// The most routes of one workload; the CRD states the same bound.
+pub const MAX_ROUTES: usize = 16;
+
+/// The TTL of a route without `ttl`, and of negative answers, in seconds.
+pub const DEFAULT_TTL: u32 = 5;
+
+/// A leaving host keeps its pods for a TTL, so this bounds a drain.
+const MAX_TTL: u32 = 300;
+
+/// One host name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Route {
+    /// The name; it may begin with `*.`.
+    pub host: String,
+    /// The object with the addresses.
+    pub to: RouteTarget,
+    /// The choice among healthy hosts.
+    #[serde(default)]
+    pub policy: RoutePolicy,
+    /// Seconds or minutes, such as `5s`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<String>,
+    /// The check of each address by the name servers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probe: Option<RouteProbe>,
+    /// The target of a CNAME at `_acme-challenge.HOST`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acme_challenge: Option<String>,
+}
+
+/// A manifest of the workload.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouteTarget {
+    /// `Service`, `Ingress` or `Gateway`.
+    pub kind: String,
+    /// Its name.
+    pub name: String,
+}
+
+/// The healthy hosts in an answer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RoutePolicy {
+    /// All of them.
+    #[default]
+    All,
+    /// The preferred host.
+    First,
+    /// One host for each query, drawn by ready replicas.
+    Weighted,
+}
+
+/// A TCP connection, or with `path` an HTTP request.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RouteProbe {
+    /// The port of the load balancer.
+    pub port: u16,
+    /// The path of the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
+}
+
+impl Route {
+    /// The TTL in seconds.
+    #[must_use]
+    pub fn ttl_seconds(&self) -> u32 {
+        self.ttl
+            .as_deref()
+            .and_then(parse_ttl)
+            .unwrap_or(DEFAULT_TTL)
+    }
+
+    /// The host name without a wildcard label.
+    #[must_use]
+    pub fn base_name(&self) -> &str {
+        self.host.strip_prefix("*.").unwrap_or(&self.host)
+    }
+
+    fn objection(&self) -> Option<&'static str> {
+        let is_path = |path: &str| {
+            path.starts_with('/')
+                && path.len() <= 256
+                && path.bytes().all(|it| it.is_ascii_graphic())
+        };
+        if !is_host_name(self.base_name()) || self.host.len() > 253 {
+            Some(
+                "must have a DNS name in `host`: lower case, Punycode for other letters, no scheme, port or final dot, such as shop.example.com",
+            )
+        } else if self
+            .ttl
+            .as_deref()
+            .is_some_and(|it| parse_ttl(it).is_none())
+        {
+            Some("must have 1s to 5m in `ttl`")
+        } else if self
+            .acme_challenge
+            .as_ref()
+            .is_some_and(|it| !is_host_name(&it.replace('_', "x")))
+        {
+            Some("must have a DNS name in `acmeChallenge`, in lower case and without a final dot")
+        } else if self
+            .probe
+            .as_ref()
+            .is_some_and(|it| !it.path.as_deref().is_none_or(is_path))
+        {
+            Some("must have a percent-encoded path in `probe.path`, such as /healthz")
+        } else {
+            None
+        }
+    }
+}
+
+fn parse_ttl(text: &str) -> Option<u32> {
+    let seconds = match text.strip_suffix('m') {
+        Some(minutes) => minutes.parse::<u32>().ok()?.checked_mul(60)?,
+        None => text.strip_suffix('s')?.parse().ok()?,
+    };
+    (1..=MAX_TTL).contains(&seconds).then_some(seconds)
+}
+
+impl WorkloadSpec {
+    /// The manifest that `route` leads to.
+    #[must_use]
+    pub fn target_of(&self, route: &Route) -> Option<&Manifest> {
+        let group = match route.to.kind.as_str() {
+            "Service" => "",
+            "Ingress" => "networking.k8s.io",
+            "Gateway" => "gateway.networking.k8s.io",
+            _ => return None,
+        };
+        self.manifests.iter().find(|it| {
+            it.kind == route.to.kind && it.name == route.to.name && it.group_kind().group == group
+        })
+    }
+
+    /// The Deployments and `StatefulSet`s behind the Service or Ingress `target`. Empty if they are not known.
+    #[must_use]
+    pub fn backends_of(&self, target: &Manifest) -> Vec<&Manifest> {
+        let spec = &target.object()["spec"];
+        let rules = spec["rules"].as_array().unwrap_or_default();
+        let paths = rules
+            .iter()
+            .flat_map(|it| it["http"]["paths"].as_array().unwrap_or_default());
+        let backends = paths
+            .map(|it| &it["backend"])
+            .chain([&spec["defaultBackend"]]);
+        let mut names: Vec<_> = backends
+            .filter_map(|it| it["service"]["name"].as_str())
+            .collect();
+        if target.kind == "Service" {
+            names.push(&target.name);
+        }
+        let services: Vec<_> = self
+            .manifests
+            .iter()
+            .filter(|it| it.kind == "Service" && names.contains(&it.name.as_str()))
+            .collect();
+        let is_backend = |it: &&Manifest| {
+            ["Deployment", "StatefulSet"].contains(&it.kind.as_str())
+                && services.iter().any(|service| selects(service, it))
+        };
+        self.manifests.iter().filter(is_backend).collect()
+    }
+
+    pub(super) fn check_routes(&self) -> Result<(), SpecError> {
+        check_items("traffic", &self.traffic, MAX_ROUTES, |route| {
+            route
+                .objection()
+                .map(str::to_owned)
+                .or_else(|| self.objection_to(route))
+        })
+    }
+
+    fn objection_to(&self, route: &Route) -> Option<String> {
+        if self
+            .traffic
+            .iter()
+            .filter(|it| it.host == route.host)
+            .count()
+            > 1
+        {
+            return Some(format!(
+                "repeats `host` '{}': keep one item for each name",
+                route.host
+            ));
+        }
+        let Some(target) = self.target_of(route) else {
+            return Some("must name a Service, Ingress or Gateway of `manifests` in `to`".into());
+        };
+        let spec = &target.object()["spec"];
+        let is_internal = target.kind == "Service"
+            && spec["type"].as_str() != Some("LoadBalancer")
+            && spec.get("externalIPs").is_none();
+        (is_internal && self.overrides.is_empty()).then(|| format!("names {target} in `to`, which gets no external address: give it `type: LoadBalancer`"))
+    }
+}

@@ -1,0 +1,23 @@
+//! Answers for the host names of workloads.
+//!
+//! ```text
+//!  slice ─► follow: verify, choose ─► catalog ─┬─► server ─► reply    on its own thread
+//!                    ▲                         └─► external            objects for external-dns
+//!                 probes
+//! ```
+
+mod catalog;
+mod external;
+mod follow;
+mod limit;
+mod probes;
+mod reply;
+mod server;
+mod verify;
+mod zones;
+
+pub(crate) use catalog::Catalog;
+pub(crate) use external::keep_dns_endpoints;
+pub(crate) use follow::follow;
+pub(crate) use server::NameServer;
+pub(crate) use zones::publish_zones;

@@ -1,0 +1,173 @@
+//! Keeps the catalog up to date with the slice and the probes. Each round costs the rows that changed.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::{
+    FutureExt as _, StreamExt as _,
+    future::{BoxFuture, join_all},
+    stream::FuturesUnordered,
+};
+use hanse_core::{
+    id::{FederationId, WorkloadKey},
+    per_host::changed_keys,
+    slice::Slice,
+    statement::Statement,
+    traffic::{Entry, Routed},
+};
+use imbl::OrdMap;
+use tokio::{sync::watch, time::sleep};
+
+use super::{catalog::Catalog, probes::Probes, verify::Check, zones::name_servers};
+use crate::{settings::Settings, uplink::Uplink};
+
+/// The pause after a request that got no certificate.
+const ASK_AGAIN: Duration = Duration::from_secs(1);
+
+/// Ends only with the uplink.
+pub(crate) async fn follow(
+    settings: &Settings,
+    uplink: &Uplink,
+    federation: FederationId,
+    published: &watch::Sender<Arc<Catalog>>,
+) {
+    let probes = Probes::new(settings);
+    let mut follower = Follower {
+        settings,
+        uplink,
+        federation,
+        probes: &probes,
+        catalog: Catalog::unloaded(settings.dns.zones.clone()),
+        told: OrdMap::new(),
+        believed: BTreeMap::new(),
+        asked: BTreeSet::new(),
+        requests: FuturesUnordered::new(),
+    };
+    tokio::select! {
+        () = follower.run(published) => {}
+        () = probes.run() => {}
+    }
+}
+
+struct Follower<'a> {
+    settings: &'a Settings,
+    uplink: &'a Uplink,
+    federation: FederationId,
+    probes: &'a Probes<'a>,
+    catalog: Catalog,
+    /// The rows of the last slice.
+    told: OrdMap<WorkloadKey, Arc<Routed>>,
+    believed: BTreeMap<WorkloadKey, Routed>,
+    /// The workloads with an open request for certificates. No other change waits for these.
+    asked: BTreeSet<WorkloadKey>,
+    requests: FuturesUnordered<BoxFuture<'a, (WorkloadKey, Vec<Statement>)>>,
+}
+
+impl Follower<'_> {
+    async fn run(&mut self, published: &watch::Sender<Arc<Catalog>>) {
+        let (mut slices, mut standing) = (self.uplink.slice(), self.uplink.standing());
+        slices.mark_changed();
+        loop {
+            tokio::select! {
+                changed = slices.changed() => {
+                    let Ok(()) = changed else { return };
+                    let newest = slices.borrow_and_update().clone();
+                    if let Some(slice) = newest.filter(|_| self.uplink.is_strict()) {
+                        self.take(&slice);
+                    }
+                }
+                Some((key, certified)) = self.requests.next() => {
+                    self.asked.remove(&key);
+                    self.refresh(&key, &certified);
+                }
+                workloads = self.probes.changed() => for key in &workloads {
+                    self.refresh(key, &[]);
+                },
+                Ok(()) = standing.changed() => {}
+            }
+            self.catalog.is_complete = self.believed.len() == self.told.len();
+            self.catalog.lease_ends = standing.borrow_and_update().lease_ends;
+            published.send_replace(self.catalog.clone().into());
+        }
+    }
+
+    fn take(&mut self, slice: &Slice) {
+        let before = std::mem::replace(&mut self.told, slice.names.clone());
+        for key in changed_keys(&before, &slice.names) {
+            self.refresh(key, &[]);
+        }
+        self.catalog.name_servers = name_servers(slice, &self.settings.name, &self.settings.dns);
+        self.catalog.serial = u32::try_from(slice.federation.index % (1 << 32)).unwrap_or_default();
+    }
+
+    fn refresh(&mut self, key: &WorkloadKey, certified: &[Statement]) {
+        let mut check = Check {
+            federation: &self.federation,
+            workload: key,
+            certified,
+            missing: Vec::new(),
+        };
+        let row = self
+            .told
+            .get(key)
+            .and_then(|told| check.believe(told, self.believed.get(key)));
+        if !check.missing.is_empty() && self.asked.insert(key.clone()) {
+            self.requests
+                .push(certify(self.uplink, key.clone(), check.missing).boxed());
+        }
+        self.list(key.clone(), row);
+    }
+
+    /// Replaces the entries of one workload.
+    fn list(&mut self, key: WorkloadKey, row: Option<Routed>) {
+        if let Some(old) = self.believed.remove(&key) {
+            for route in &old.claim.routes {
+                self.catalog
+                    .directory
+                    .remove(old.claim.born, &key, &route.host);
+            }
+        }
+        self.probes.aim(&key, row.as_ref());
+        let Some(row) = row else { return };
+        for route in row
+            .claim
+            .routes
+            .iter()
+            .filter(|it| self.settings.dns.zones.serve(&key.owner, &it.host))
+        {
+            let chosen = row.choose(route, |address| self.probes.passes(&key, route, *address));
+            let entry = Entry {
+                route: route.clone(),
+                needs_lease: row.claim.stops_with_lease,
+                endpoints: chosen.into_iter().map(|(_, it)| it).collect(),
+            };
+            self.catalog.directory.insert(row.claim.born, &key, entry);
+        }
+        self.believed.insert(key, row);
+    }
+}
+
+/// The statements that got a certificate.
+async fn certify(
+    uplink: &Uplink,
+    key: WorkloadKey,
+    statements: Vec<Statement>,
+) -> (WorkloadKey, Vec<Statement>) {
+    let requests: Vec<_> = statements
+        .iter()
+        .map(|it| uplink.certify(it.clone()))
+        .collect();
+    let results = join_all(requests).await;
+    let certified: Vec<_> = statements
+        .into_iter()
+        .zip(results)
+        .filter_map(|(it, result)| result.is_ok().then_some(it))
+        .collect();
+    if certified.is_empty() {
+        sleep(ASK_AGAIN).await;
+    }
+    (key, certified)
+}

@@ -1,0 +1,294 @@
+//! The reply to one DNS message. Pure.
+
+use hanse_core::{traffic::Listing, workload::DEFAULT_TTL};
+use hickory_proto::{
+    op::{Edns, Header, Message, MessageType, OpCode, Query, ResponseCode},
+    rr::{
+        DNSClass, Name, RData, Record, RecordType,
+        rdata::{CNAME, NS, SOA},
+    },
+    serialize::binary::BinDecodable as _,
+};
+
+use super::catalog::Catalog;
+
+/// The largest query, and the largest answer over UDP: it needs no IP fragments.
+pub(super) const MAX_PAYLOAD: u16 = 1_232;
+
+const NS_TTL: u32 = 300;
+
+/// The inputs of a reply.
+pub(super) struct Responder<'a> {
+    pub(super) catalog: &'a Catalog,
+    pub(super) holds_lease: bool,
+    pub(super) random: usize,
+}
+
+impl Responder<'_> {
+    /// The reply, and the size that its client takes over UDP. `None` for a packet that is no query.
+    pub(super) fn reply(&self, packet: &[u8]) -> Option<(Message, usize)> {
+        let header = Header::from_bytes(packet)
+            .ok()
+            .filter(|it| it.message_type == MessageType::Query)?;
+        let mut reply = Message::error_msg(header.id, header.op_code, ResponseCode::FormErr);
+        // The parser allocates by these counts.
+        let counts = header.counts;
+        let is_plain = counts.queries == 1
+            && counts
+                .answers
+                .max(counts.authorities)
+                .max(counts.additionals)
+                <= 2;
+        let Some(Ok(request)) = is_plain.then(|| Message::from_vec(packet)) else {
+            return Some((reply, 512));
+        };
+        reply.metadata.recursion_desired = header.recursion_desired;
+        if let Some(theirs) = &request.edns {
+            reply
+                .edns
+                .insert(Edns::new())
+                .set_max_payload(MAX_PAYLOAD)
+                .set_dnssec_ok(theirs.flags().dnssec_ok);
+        }
+        let code = if header.op_code != OpCode::Query {
+            ResponseCode::NotImp
+        } else if request.version() > 0 {
+            ResponseCode::BADVERS
+        } else {
+            self.answer(request.queries.first()?, &mut reply)
+                .unwrap_or(ResponseCode::ServFail)
+        };
+        reply.metadata.response_code = code;
+        reply.metadata.authoritative =
+            matches!(code, ResponseCode::NoError | ResponseCode::NXDomain);
+        let size = request.max_payload().min(MAX_PAYLOAD);
+        reply.queries = request.queries;
+        Some((reply, size.into()))
+    }
+
+    /// `None` if this server does not know the answer, so that the resolver is to ask the next server.
+    fn answer(&self, query: &Query, reply: &mut Message) -> Option<ResponseCode> {
+        let (name, asked) = (text_of(&query.name), query.query_type);
+        let is_offered = query.query_class == DNSClass::IN
+            && !matches!(asked, RecordType::AXFR | RecordType::IXFR);
+        let Some((zone, _)) = self
+            .catalog
+            .zones
+            .enclosing(&name)
+            .filter(|(_, it)| is_offered && !it.external)
+        else {
+            return Some(ResponseCode::Refused);
+        };
+        let servers = self.catalog.name_servers.get(zone)?;
+        let record = |ttl, data| Record::from_rdata(query.name.clone(), ttl, data);
+        let mut code = ResponseCode::NoError;
+        match (self.catalog.directory.find(&name, zone), asked) {
+            (_, RecordType::SOA) if name == *zone => reply.answers.push(self.soa(zone, servers)?),
+            (_, RecordType::NS) if name == *zone => {
+                reply.answers.extend(
+                    servers
+                        .iter()
+                        .filter_map(|it| absolute(it))
+                        .map(|it| record(NS_TTL, RData::NS(NS(it)))),
+                );
+            }
+            (Listing::Host(entry), _) if !self.catalog.is_complete && entry.route.host != name => {
+                return None;
+            }
+            (Listing::Empty, _) if !self.catalog.is_complete => return None,
+            (Listing::Host(entry), RecordType::A | RecordType::AAAA | RecordType::ANY) => {
+                if entry.endpoints.is_empty() || entry.needs_lease && !self.holds_lease {
+                    return None;
+                }
+                let addresses = entry.addresses(asked == RecordType::AAAA, self.random);
+                reply.answers.extend(
+                    addresses
+                        .into_iter()
+                        .map(|it| record(entry.route.ttl_seconds(), it.into())),
+                );
+            }
+            (Listing::Alias(target), _) => reply
+                .answers
+                .push(record(DEFAULT_TTL, RData::CNAME(CNAME(absolute(target)?)))),
+            (Listing::Missing, _) if !(self.catalog.is_complete && self.holds_lease) => {
+                return None;
+            }
+            (Listing::Missing, _) => code = ResponseCode::NXDomain,
+            (Listing::Host(_) | Listing::Empty, _) => {}
+        }
+        if reply.answers.is_empty() {
+            reply.authorities.push(self.soa(zone, servers)?);
+        }
+        Some(code)
+    }
+
+    /// No secondary transfers the zone, so refresh, retry and expiry are only customary.
+    fn soa(&self, zone: &str, servers: &[String]) -> Option<Record> {
+        let apex = absolute(zone)?;
+        let soa = SOA::new(
+            absolute(servers.first()?)?,
+            apex.prepend_label("hostmaster").ok()?,
+            self.catalog.serial,
+            7_200,
+            1_800,
+            1_209_600,
+            DEFAULT_TTL,
+        );
+        Some(Record::from_rdata(apex, DEFAULT_TTL, RData::SOA(soa)))
+    }
+}
+
+fn absolute(name: &str) -> Option<Name> {
+    Name::from_labels(name.split('.').map(str::as_bytes)).ok()
+}
+
+/// `name` in lower case, without the final dot. A dot inside a label is replaced, so that it separates nothing.
+fn text_of(name: &Name) -> String {
+    let mut text = String::with_capacity(name.len());
+    for label in name {
+        text.extend(label.iter().map(|it| {
+            if *it == b'.' {
+                '?'
+            } else {
+                char::from(it.to_ascii_lowercase())
+            }
+        }));
+        text.push('.');
+    }
+    text.pop();
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use hanse_core::{
+        id::Generation,
+        traffic::{Endpoint, Entry},
+    };
+    use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    fn catalog() -> Catalog {
+        let mut catalog = Catalog::unloaded(
+            from_value(
+                json!({"apps.example": {"owner": "acme"}, "new.example": {"owner": "acme"}}),
+            )
+            .unwrap(),
+        );
+        catalog
+            .name_servers
+            .insert("apps.example".into(), vec!["ns.example".into()]);
+        catalog.is_complete = true;
+        for (host, needs_lease) in [("shop.eu.apps.example", false), ("db.apps.example", true)] {
+            let route = from_value(json!({"host": host, "to": {"kind": "Service", "name": "web"}, "acmeChallenge": "_shop.acme.example"})).unwrap();
+            let endpoints = vec![Endpoint {
+                addresses: [[192, 0, 2, 1].into()].into(),
+                ready: 1,
+            }];
+            catalog.directory.insert(
+                Generation(1),
+                &"acme/shop/web".parse().unwrap(),
+                Entry {
+                    route,
+                    needs_lease,
+                    endpoints,
+                },
+            );
+        }
+        catalog
+    }
+
+    fn query(name: &str, asked: RecordType) -> Message {
+        let mut message = Message::new(7, MessageType::Query, OpCode::Query);
+        message.add_query(Query::query(absolute(name).unwrap(), asked));
+        message
+    }
+
+    fn ask(request: &Message, holds_lease: bool) -> Message {
+        let (reply, _) = Responder {
+            catalog: &catalog(),
+            holds_lease,
+            random: 0,
+        }
+        .reply(&request.to_vec().unwrap())
+        .unwrap();
+        Message::from_vec(&reply.to_vec().unwrap()).unwrap()
+    }
+
+    #[test]
+    fn each_query_gets_its_code_and_records() {
+        use RecordType::{A, AAAA, AXFR, TXT};
+        use ResponseCode::{NXDomain, NoError, Refused, ServFail};
+        const NEGATIVE: &str = "ns.example. hostmaster.apps.example. 0 7200 1800 1209600 5";
+        for (name, asked, holds_lease, code, data) in [
+            ("ShOp.eu.apps.example", A, false, NoError, "192.0.2.1"),
+            ("shop.eu.apps.example", AAAA, true, NoError, NEGATIVE),
+            ("eu.apps.example", A, true, NoError, NEGATIVE),
+            ("us.apps.example", A, true, NXDomain, NEGATIVE),
+            ("apps.example", RecordType::NS, true, NoError, "ns.example."),
+            (
+                "_acme-challenge.db.apps.example",
+                TXT,
+                true,
+                NoError,
+                "_shop.acme.example.",
+            ),
+            ("db.apps.example", A, true, NoError, "192.0.2.1"),
+            ("db.apps.example", A, false, ServFail, ""),
+            ("a.new.example", A, true, ServFail, ""),
+            ("apps.example", AXFR, true, Refused, ""),
+            ("myapps.example", A, true, Refused, ""),
+        ] {
+            let reply = ask(&query(name, asked), holds_lease);
+            let records: String = reply.all_sections().map(|it| it.data.to_string()).collect();
+            assert_eq!(
+                (reply.response_code, records.as_str(), reply.authoritative),
+                (code, data, !data.is_empty()),
+                "{name} {asked}"
+            );
+            assert_eq!(reply.queries[0].name.to_ascii(), format!("{name}."));
+        }
+    }
+
+    #[test]
+    fn an_unknown_version_of_edns_gets_badvers() {
+        let mut request = query("db.apps.example", RecordType::A);
+        request.edns.insert(Edns::new()).set_version(1);
+        let reply = ask(&request, true);
+        assert_eq!(
+            (
+                u16::from(reply.response_code),
+                reply.version(),
+                reply.max_payload()
+            ),
+            (16, 0, MAX_PAYLOAD)
+        );
+    }
+
+    #[test]
+    fn a_damaged_packet_gets_a_small_reply_that_is_not_answered_in_turn() {
+        let (mut random, catalog) = (StdRng::seed_from_u64(1), catalog());
+        let responder = Responder {
+            catalog: &catalog,
+            holds_lease: true,
+            random: 0,
+        };
+        for _ in 0..20_000 {
+            let mut packet = query("shop.eu.apps.example", RecordType::A)
+                .to_vec()
+                .unwrap();
+            let at = random.random_range(0..packet.len());
+            packet[at] = random.random();
+            packet.truncate(random.random_range(0..200));
+            if let Some((reply, _)) = responder.reply(&packet) {
+                let bytes = reply.to_vec().unwrap();
+                assert!(
+                    bytes.len() < 128 && responder.reply(&bytes).is_none(),
+                    "{packet:?}"
+                );
+            }
+        }
+    }
+}

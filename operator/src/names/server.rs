@@ -1,0 +1,176 @@
+//! The sockets of the name server. They have one thread with a runtime of its own, so that no flood delays a heartbeat.
+
+use std::{io, net::SocketAddr, sync::Arc, thread, time::Duration};
+
+use anyhow::Context as _;
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use hickory_proto::op::{Message, ResponseCode};
+use prometheus::{IntCounterVec, Opts, Registry};
+use rand::RngExt as _;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::{TcpListener, TcpStream, UdpSocket},
+    runtime,
+    sync::{oneshot, watch},
+    time::{Instant, sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+
+use super::{
+    catalog::Catalog,
+    limit::{RateLimit, Verdict},
+    reply::{MAX_PAYLOAD, Responder},
+};
+
+/// The most open TCP connections, and the time for each query on a connection.
+const MAX_CONNECTIONS: usize = 256;
+const QUERY_WITHIN: Duration = Duration::from_secs(5);
+const MAX_QUERIES_OF_A_CONNECTION: usize = 128;
+
+/// The pause after a failed `accept`, which may fail again at once.
+const ACCEPT_AGAIN: Duration = Duration::from_millis(50);
+
+/// The niceness of the thread.
+const NICENESS: i32 = 5;
+
+/// Answers from the newest catalog.
+pub(crate) struct NameServer {
+    catalog: watch::Receiver<Arc<Catalog>>,
+
+    rate_limit: u32,
+    queries: IntCounterVec,
+}
+
+impl NameServer {
+    pub(crate) fn new(
+        catalog: watch::Receiver<Arc<Catalog>>,
+        rate_limit: u32,
+        registry: &Registry,
+    ) -> prometheus::Result<Self> {
+        let queries = IntCounterVec::new(
+            Opts::new("hanse_dns_queries_total", "DNS queries by result."),
+            &["result"],
+        )?;
+        registry.register(Box::new(queries.clone()))?;
+        Ok(Self {
+            catalog,
+            rate_limit,
+            queries,
+        })
+    }
+
+    /// Serves until `stop`.
+    pub(crate) async fn run(
+        self,
+        address: SocketAddr,
+        stop: CancellationToken,
+    ) -> anyhow::Result<()> {
+        let (ended, result) = oneshot::channel();
+        thread::Builder::new().name("dns".into()).spawn(move || {
+            // On Linux this concerns the calling thread only.
+            let _ = rustix::process::nice(NICENESS);
+            let runtime = runtime::Builder::new_current_thread().enable_all().build();
+            ended.send(runtime.and_then(|it| it.block_on(self.serve(address, stop))))
+        })?;
+        result
+            .await
+            .context("the name server panicked")?
+            .with_context(|| format!("failed to listen on {address} for DNS"))
+    }
+
+    async fn serve(&self, address: SocketAddr, stop: CancellationToken) -> io::Result<()> {
+        let (udp, tcp) = (
+            UdpSocket::bind(address).await?,
+            TcpListener::bind(address).await?,
+        );
+        info!(%address, "answering DNS queries");
+        tokio::select! {
+            () = self.serve_udp(udp) => {}
+            () = self.serve_tcp(tcp) => {}
+            () = stop.cancelled() => {}
+        }
+        Ok(())
+    }
+
+    async fn serve_udp(&self, socket: UdpSocket) {
+        let (mut limit, started) = (RateLimit::new(self.rate_limit), Instant::now());
+        let mut packet = [0; MAX_PAYLOAD as usize];
+        loop {
+            let Ok((length, client)) = socket.recv_from(&mut packet).await else {
+                continue;
+            };
+            let verdict = limit.admit(client.ip(), started.elapsed().as_secs());
+            if verdict == Verdict::Drop {
+                self.count("dropped");
+            } else if let Some((reply, size)) = self.reply(&packet[..length]) {
+                let whole = reply
+                    .to_vec()
+                    .ok()
+                    .filter(|it| it.len() <= size && verdict == Verdict::Answer);
+                if let Some(bytes) = whole.or_else(|| reply.truncate().to_vec().ok()) {
+                    let _ = socket.send_to(&bytes, client).await;
+                }
+            }
+        }
+    }
+
+    async fn serve_tcp(&self, listener: TcpListener) {
+        let mut open = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                accepted = listener.accept(), if open.len() < MAX_CONNECTIONS => match accepted {
+                    Ok((stream, _)) => open.push(self.converse(stream)),
+                    Err(_) => sleep(ACCEPT_AGAIN).await,
+                },
+                Some(_) = open.next() => {}
+            }
+        }
+    }
+
+    async fn converse(&self, mut stream: TcpStream) -> Option<()> {
+        for _ in 0..MAX_QUERIES_OF_A_CONNECTION {
+            timeout(QUERY_WITHIN, self.exchange(&mut stream))
+                .await
+                .ok()??;
+        }
+        Some(())
+    }
+
+    async fn exchange(&self, stream: &mut TcpStream) -> Option<()> {
+        let length = stream
+            .read_u16()
+            .await
+            .ok()
+            .filter(|it| *it <= MAX_PAYLOAD)?;
+        let mut packet = vec![0; length.into()];
+        stream.read_exact(&mut packet).await.ok()?;
+        let bytes = self.reply(&packet)?.0.to_vec().ok()?;
+        let prefix = u16::try_from(bytes.len()).ok()?.to_be_bytes();
+        stream.write_all(&[&prefix[..], &bytes].concat()).await.ok()
+    }
+
+    fn reply(&self, packet: &[u8]) -> Option<(Message, usize)> {
+        let catalog = self.catalog.borrow().clone();
+        let holds_lease = catalog.lease_ends > Some(Instant::now());
+        let random = rand::rng().random_range(0..usize::MAX);
+        let reply = Responder {
+            catalog: &catalog,
+            holds_lease,
+            random,
+        }
+        .reply(packet);
+        self.count(match reply.as_ref().map(|(it, _)| it.response_code) {
+            Some(ResponseCode::NoError) => "noerror",
+            Some(ResponseCode::NXDomain) => "nxdomain",
+            Some(ResponseCode::ServFail) => "servfail",
+            Some(ResponseCode::Refused) => "refused",
+            _ => "invalid",
+        });
+        reply
+    }
+
+    fn count(&self, result: &str) {
+        self.queries.with_label_values(&[result]).inc();
+    }
+}

@@ -1,0 +1,81 @@
+//! This member's zones in the ledger, and their name servers.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use hanse_core::{
+    command::Command,
+    id::MemberName,
+    level::Level,
+    slice::Slice,
+    state::Outcome,
+    zone::{Zones, default_name_server},
+};
+use tokio::time::sleep;
+use tracing::warn;
+
+use crate::{
+    settings::dns::{DnsSettings, MAX_NAME_SERVERS},
+    uplink::Uplink,
+};
+
+const PROPOSE_AGAIN: Duration = Duration::from_secs(5);
+
+/// Proposes `zones` whenever the ledger has other zones for `member`. Ends only with the uplink.
+pub(crate) async fn publish_zones(uplink: &Uplink, member: &MemberName, zones: &Zones) {
+    let differs = |slice: &Slice| {
+        slice.federation.level >= Level::TRAFFIC
+            && slice
+                .members
+                .get(member)
+                .is_some_and(|row| row.zones != *zones)
+    };
+    let mut slices = uplink.slice();
+    while slices
+        .wait_for(|it| it.as_deref().is_some_and(differs))
+        .await
+        .is_ok()
+    {
+        if let Ok(Outcome::Rejected { rejection }) = uplink
+            .propose(Command::PublishZones {
+                zones: zones.clone(),
+            })
+            .await
+        {
+            warn!(%rejection, "cannot publish the DNS zones");
+        }
+        sleep(PROPOSE_AGAIN).await;
+    }
+}
+
+/// The NS records of each zone that the ledger has for `member`.
+pub(super) fn name_servers(
+    slice: &Slice,
+    member: &MemberName,
+    settings: &DnsSettings,
+) -> BTreeMap<String, Vec<String>> {
+    let mut records = BTreeMap::new();
+    for (name, zone) in &settings.zones.0 {
+        let mut servers: Vec<_> = slice
+            .members
+            .iter()
+            .filter(|(_, row)| !row.lease.is_revoked() && row.zones.0.get(name) == Some(zone))
+            .collect();
+        if servers.iter().all(|(server, _)| *server != member) {
+            continue;
+        }
+        // Any member can list a zone, and must not crowd out the real name servers.
+        servers.sort_by_key(|(server, row)| (*server != member, row.owner != zone.owner));
+        let mut names = settings.name_servers.clone();
+        if names.is_empty() {
+            names.extend(
+                servers
+                    .iter()
+                    .take(MAX_NAME_SERVERS)
+                    .filter_map(|(server, _)| default_name_server(server.as_str(), name)),
+            );
+            names.sort();
+        }
+        records.insert(name.clone(), names);
+    }
+    records
+}
