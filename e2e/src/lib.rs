@@ -22,6 +22,7 @@
 mod binaries;
 mod cluster;
 mod condition;
+pub mod dns;
 mod fleet;
 mod lock;
 mod operator;

@@ -10,8 +10,10 @@
 //! with its process, so the host's network and mounts never change.
 
 mod client;
+pub mod install;
 mod machine;
 mod namespace;
+pub mod resolver;
 mod switch;
 
 use std::{env, fs, path::Path};

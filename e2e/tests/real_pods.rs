@@ -2,8 +2,6 @@
 //!
 //! The story asserts order, never seconds. It prints the seconds that `docs/figures.md` quotes.
 
-#[path = "real_pods/install.rs"]
-mod install;
 #[path = "real_pods/ticks.rs"]
 mod ticks;
 
@@ -16,7 +14,7 @@ use anyhow::{Result, ensure};
 use hanse_e2e::{
     SOON, await_condition, hold_condition,
     package::VERSION,
-    real::{self, Machine, OPERATOR_REPOSITORY, RealFleet},
+    real::{self, Machine, OPERATOR_REPOSITORY, RealFleet, install},
 };
 use serde_json::{Value, json};
 

@@ -75,6 +75,8 @@ mod standby;
 mod surge;
 #[path = "testbed.rs"]
 mod testbed;
+#[path = "traffic.rs"]
+mod traffic;
 #[path = "trust.rs"]
 mod trust;
 #[path = "unready.rs"]

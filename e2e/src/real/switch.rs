@@ -15,7 +15,7 @@ pub(super) fn address(port: u8) -> Ipv4Addr {
 
 /// The bridge.
 pub struct Switch {
-    namespace: NetworkNamespace,
+    pub(super) namespace: NetworkNamespace,
 }
 
 impl Switch {
@@ -67,7 +67,7 @@ impl Switch {
         self.ip(&format!("link set port{port} {master} up")).await
     }
 
-    async fn ip(&self, arguments: &str) -> Result<()> {
+    pub(super) async fn ip(&self, arguments: &str) -> Result<()> {
         let mut command = self.namespace.command("ip");
         output_of(
             &format!("ip {arguments}"),

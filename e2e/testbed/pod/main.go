@@ -4,25 +4,30 @@
 //	pod serve FILE...    answers HTTP on port 8080 with the pod's name and the files' content
 //	pod tick [stubborn]  prints the Unix time in milliseconds ten times a second; "stubborn" ignores SIGTERM
 //	pod get              requests each URL on standard input, and prints a line with the status and the body
+//	pod load DNS HOST    requests HOST 200 times a second until standard input ends, and prints a summary as JSON
 package main
 
 import (
 	"bufio"
+	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"os"
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
 
 func main() {
 	if len(os.Args) < 2 {
-		log.Fatal("usage: pod pause|serve|tick|get [ARGUMENTS]")
+		log.Fatal("usage: pod pause|serve|tick|get|load [ARGUMENTS]")
 	}
 	switch os.Args[1] {
 	case "pause":
@@ -33,6 +38,8 @@ func main() {
 		tick(slices.Contains(os.Args, "stubborn"))
 	case "get":
 		get()
+	case "load":
+		load(os.Args[2], os.Args[3])
 	default:
 		log.Fatalf("unknown job %q", os.Args[1])
 	}
@@ -87,4 +94,50 @@ func answer(client *http.Client, url string) string {
 		return err.Error()
 	}
 	return fmt.Sprintf("%d %s", response.StatusCode, body)
+}
+
+// Each request resolves the name, opens a connection to the first address only, and is not retried.
+func load(server, host string) {
+	var dialer net.Dialer
+	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return dialer.DialContext(ctx, network, server+":53")
+	}}
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+		addresses, err := resolver.LookupIP(ctx, "ip4", host+".")
+		if err != nil {
+			return nil, err
+		}
+		return dialer.DialContext(ctx, network, addresses[0].String()+":80")
+	}
+	client := &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
+	input, stop := context.WithCancel(context.Background())
+	go func() {
+		io.Copy(io.Discard, os.Stdin)
+		stop()
+	}()
+
+	var summary struct {
+		Requests   int     `json:"requests"`
+		Failed     int     `json:"failed"`
+		LastFailed float64 `json:"last_failed_s"`
+		LastError  string  `json:"last_error,omitempty"`
+	}
+	var lock sync.Mutex
+	var requests sync.WaitGroup
+	for began := time.Now(); input.Err() == nil; summary.Requests++ {
+		due := time.Duration(summary.Requests) * 5 * time.Millisecond
+		time.Sleep(time.Until(began.Add(due)))
+		requests.Go(func() {
+			if result := answer(client, "http://"+host+"/"); !strings.HasPrefix(result, "200 ") {
+				lock.Lock()
+				defer lock.Unlock()
+				summary.Failed++
+				summary.LastFailed, summary.LastError = max(summary.LastFailed, due.Seconds()), result
+			}
+		})
+	}
+	requests.Wait()
+	json.NewEncoder(os.Stdout).Encode(summary)
 }

@@ -7,6 +7,7 @@
 //! | [`failover`] | from the loss of a cluster to its replicas in the others |
 //! | [`bulk`] | from the loss of a cluster to everything that it ran |
 //! | [`soak`] | whatever happens though nothing fails, over bad links and with busy processors |
+//! | [`traffic`] | the outage that a client sees on real pods, and DNS [`queries`] a second |
 //! | [`planner`] | plans alone, in memory |
 //! | [`ledger`] | decisions alone, with real disks, beside etcd |
 //!
@@ -19,8 +20,10 @@ mod ledger;
 mod path;
 mod planner;
 mod propagate;
+mod queries;
 mod scale;
 mod soak;
+mod traffic;
 mod usage;
 
 use std::time::Duration;
@@ -47,6 +50,8 @@ enum Bench {
     Bulk(bulk::Arguments),
     /// What happens though nothing fails.
     Soak(soak::Arguments),
+    /// The outage that a client sees. Needs root, containerd and unbound.
+    Traffic(traffic::Arguments),
     /// What a plan costs.
     Planner(planner::Arguments),
     /// What a decision costs.
@@ -61,6 +66,7 @@ async fn main() -> Result<()> {
         Bench::Failover(arguments) => failover::run(arguments).await,
         Bench::Bulk(arguments) => bulk::run(arguments).await,
         Bench::Soak(arguments) => soak::run(arguments).await,
+        Bench::Traffic(arguments) => traffic::run(arguments).await,
         Bench::Planner(arguments) => planner::run(&arguments),
         Bench::Ledger(arguments) => ledger::run(arguments).await,
     }

@@ -32,6 +32,16 @@ pub(crate) struct Summary {
     pub(crate) ready: Duration,
     /// From the restart until the member holds its lease again and every cluster runs exactly what is placed there.
     pub(crate) healed: Duration,
+    pub(crate) requests: Requests,
+}
+
+/// The client's requests from the kill on.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Requests {
+    pub(crate) sent: usize,
+    pub(crate) failed: usize,
+    /// From the kill until the last failed request.
+    pub(crate) outage: Duration,
 }
 
 /// The sender of events. When it is dropped, the receiver ends after the last event.

@@ -12,6 +12,7 @@
 //!   stage   event
 //! ```
 
+mod client;
 mod event;
 mod screen;
 mod stage;
@@ -81,12 +82,14 @@ async fn run(arguments: &Arguments) -> Result<ExitCode> {
     events.say(
         "starting three clusters: etcd, API server, controllers, scheduler and three nodes each",
     );
+    let mut plans = story::plans();
+    let client = client::Client::new(&mut plans).await?;
     let mut fleet = tokio::select! {
-        fleet = Fleet::start(FLEET, story::plans(), Links::Direct) => fleet?,
+        fleet = Fleet::start(FLEET, plans, Links::Direct) => fleet?,
         _ = signal::ctrl_c() => return Ok(interrupted()),
     };
     let measured = tokio::select! {
-        summary = story::run(&mut fleet, &stage, &events) => summary,
+        summary = story::run(&mut fleet, &client, &stage, &events) => summary,
         _ = signal::ctrl_c() => {
             fleet.end().await?;
             drop(events);

@@ -148,6 +148,7 @@ impl Writer {
             replaced,
             ready,
             healed,
+            requests,
         } = summary;
         let json = json!({
             "event": "summary",
@@ -155,13 +156,19 @@ impl Writer {
             "replaced_s": seconds(replaced),
             "ready_s": seconds(ready),
             "healed_s": seconds(healed),
+            "outage_s": seconds(requests.outage),
+            "requests": requests.sent,
+            "failed_requests": requests.failed,
         });
         let text = format!(
-            "after the kill: replaced {:.2} s, ready {:.2} s, lost {:.2} s; after the restart: healed {:.2} s",
+            "after the kill: replaced {:.2} s, ready {:.2} s, lost {:.2} s; after the restart: healed {:.2} s; the client: outage {:.2} s, {} of {} requests failed",
             replaced.as_secs_f64(),
             ready.as_secs_f64(),
             detected.as_secs_f64(),
-            healed.as_secs_f64()
+            healed.as_secs_f64(),
+            requests.outage.as_secs_f64(),
+            requests.failed,
+            requests.sent
         );
         if self.look == Look::Json {
             return write_line(&json.to_string());

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join;
 use hanse_crds::Lease;
 use hanse_e2e::{Fleet, MemberPlan, await_condition};
 use tokio::time::Instant;
 
 use crate::{
-    event::{Event, Events, Summary},
+    client::{self, Client},
+    event::{Event, Events, Requests, Summary},
     stage::{Scene, Stage},
 };
 
@@ -35,17 +36,43 @@ pub(crate) fn plans() -> [MemberPlan; 3] {
 }
 
 /// Runs the whole demo, from the first operator to the healed federation, and reports each step.
-pub(crate) async fn run(fleet: &mut Fleet, stage: &Stage, events: &Events) -> Result<Summary> {
+pub(crate) async fn run(
+    fleet: &mut Fleet,
+    client: &Client,
+    stage: &Stage,
+    events: &Events,
+) -> Result<Summary> {
     federate(fleet, stage, events).await?;
-    start_workload(fleet, stage, events).await?;
-
+    let home = start_workload(fleet, stage, events).await?;
+    let host = client.expose(fleet, &home).await?;
+    events.say(&format!(
+        "a client resolves {host}; its requests are simulated, because these pods run no containers"
+    ));
     let victim = fleet.leader().await?;
+    let mut requests = Requests::default();
+    let summary = tokio::select! {
+        summary = kill_and_restart(fleet, victim, stage, events) => summary?,
+        () = client.ask(&host, stage, &mut requests) => bail!("the client has ended"),
+    };
+    client::withdraw(fleet, &home).await?;
+    Ok(Summary {
+        requests,
+        ..summary
+    })
+}
+
+async fn kill_and_restart(
+    fleet: &mut Fleet,
+    victim: String,
+    stage: &Stage,
+    events: &Events,
+) -> Result<Summary> {
     events.say(&format!(
         "killing all processes of {victim}, the leader, with SIGKILL: operator, API server, etcd and the rest"
     ));
     let killed = Stopwatch::start(stage, events);
-    fleet.kill(&victim).await?;
     stage.leave(&victim);
+    fleet.kill(&victim).await?;
     let replaced = killed
         .until(
             "replaced",
@@ -75,6 +102,7 @@ pub(crate) async fn run(fleet: &mut Fleet, stage: &Stage, events: &Events) -> Re
         replaced,
         ready,
         healed,
+        requests: Requests::default(),
     })
 }
 
@@ -92,7 +120,8 @@ async fn federate(fleet: &mut Fleet, stage: &Stage, events: &Events) -> Result<(
     Ok(())
 }
 
-async fn start_workload(fleet: &Fleet, stage: &Stage, events: &Events) -> Result<()> {
+/// Returns the workload's home.
+async fn start_workload(fleet: &Fleet, stage: &Stage, events: &Events) -> Result<String> {
     let leader = fleet.leader().await?;
     // Only the owner's cluster has the workload's status. It must be readable while the leader's cluster does not run.
     let home = fleet
@@ -108,8 +137,8 @@ async fn start_workload(fleet: &Fleet, stage: &Stage, events: &Events) -> Result
             &format!("all {REPLICAS} replicas are ready"),
             all_ready,
         )
-        .await
-        .map(drop)
+        .await?;
+    Ok(home.to_owned())
 }
 
 /// Measures the time from one cause to its effects.

@@ -1,17 +1,16 @@
 //! Runs the README's install commands, so that these cannot go out of date.
 
 use anyhow::{Context, Result};
-use hanse_e2e::{
-    SOON, await_condition,
-    real::{Machine, RealFleet},
-};
+
+use super::{Machine, RealFleet};
+use crate::condition::{SOON, await_condition};
 
 const README: &str = include_str!("../../../README.md");
 
 const OWNERS: [&str; 3] = ["amber", "fjord", "daugava"];
 
 /// The first machine founds the federation, the others join, and all consent to guests.
-pub(super) async fn as_the_readme_says(fleet: &RealFleet) -> Result<()> {
+pub async fn as_the_readme_says(fleet: &RealFleet) -> Result<()> {
     let founder = &fleet.machines[0];
     for (machine, owner) in fleet.machines.iter().zip(OWNERS) {
         let variables = format!(
