@@ -383,7 +383,7 @@ fn serve_names(
         tasks.spawn(until(
             stop,
             async move {
-                names::follow(&settings, &uplink, membership.now().federation, &catalog).await
+                names::follow(&settings, &uplink, membership.now().federation, &catalog).await;
             }
             .boxed(),
         ));
