@@ -56,6 +56,17 @@ async fn members_of_85c7827_are_upgraded_one_at_a_time_and_no_pod_restarts() -> 
         )
         .await?;
     fleet.await_ready(HOME, "web", "shop").await?;
+    // The chart of that release grants no rights for Secrets by default.
+    for member in MEMBERS {
+        for line in [
+            "create clusterrole secrets --verb=* --resource=secrets",
+            "create clusterrolebinding secrets --clusterrole=secrets --serviceaccount=hanse-system:hanse",
+        ] {
+            fleet
+                .kubectl(member, &line.split(' ').collect::<Vec<_>>())
+                .await?;
+        }
+    }
     let secret = format!(
         "{{apiVersion: v1, kind: Secret, metadata: {{name: login}}, data: {{password: {MARK_64}}}}}"
     );
