@@ -212,9 +212,10 @@ impl<'a> Ballot<'a> {
         );
         let Ok(outcome) = timeout(self.vote.timeout, watching).await else {
             return Err(Failure::TimedOut {
-what: "the ledger has not counted the vote".into(), after: self.vote.timeout,
-hint: "The vote stands until it is counted, or taken back with --withdraw. Is there a quorum? kubectl hanse status\nA leader that holds up its own expulsion is deposed once a majority has voted.".into(),
-});
+                what: "the ledger has not counted the vote".into(),
+                after: self.vote.timeout,
+                hint: "The vote stands until it is counted, or taken back with --withdraw. Is there a quorum? kubectl hanse status\nA leader that holds up its own expulsion is deposed once a majority has voted.".into(),
+            });
         };
         let outcome = outcome?;
         if outcome.is_err() {

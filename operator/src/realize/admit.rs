@@ -227,12 +227,14 @@ impl Round<'_> {
             return false;
         }
         let (key, slice) = (self.key(), self.host.slice());
-        let mut placements = slice.iter().flat_map(|slice| &slice.placements);
-        self.verified.fence().is_some() || placements.any(|(other, placement)| {
-// Searching the text is far cheaper than parsing it.
-other.owner == key.owner && other.namespace == key.namespace && placement.proof.body.contains("Sidecar")
-&& matches!(placement.proof.read(), Ok(Command::PutWorkload { spec, .. }) if spec.has_fences())
-})
+        let placements = slice.iter().flat_map(|slice| &slice.placements);
+        // Searching the text is far cheaper than parsing it.
+        let mut commands = placements
+            .filter(|(other, _)| other.owner == key.owner && other.namespace == key.namespace)
+            .filter(|(_, it)| it.proof.body.contains("Sidecar"))
+            .filter_map(|(_, it)| it.proof.read().ok());
+        let has_fences = |it| matches!(it, Command::PutWorkload { spec, .. } if spec.has_fences());
+        self.verified.fence().is_some() || commands.any(has_fences)
     }
 
     /// Writes the inventory. This process knows it before the API server does, so that it can stop what it is about to apply.

@@ -117,7 +117,7 @@ async fn foreign(
             && (kind.resource.kind.as_str(), name) != ("RoleBinding", APPLIER)
             && !is_in_every_namespace(&kind.resource.kind, name)
             // An object of this workload that is still there was kept, or is still in its list.
-&& (workload_of(metadata).as_ref() != Some(key) || metadata.deletion_timestamp.is_none())
+            && (workload_of(metadata).as_ref() != Some(key) || metadata.deletion_timestamp.is_none())
     };
     let plural = &kind.resource.plural;
     match objects

@@ -287,9 +287,14 @@ fn owner_allowed(question: &Question<'_>) -> Option<Exclusion> {
             &format!("its owner '{owner}' is not in `placement.owners`"),
         ));
     }
-    (needs.circle.is_some() && member.trust.unendorsed && !needs.owners.trust(&needs.owner, owner)).then(|| {
-Exclusion::new("NotEndorsed", &format!("the workload has Secrets, and owner '{owner}' is not endorsed yet: name it in `placement.owners`, or run `kubectl hanse endorse {owner}`"))
-})
+    if needs.circle.is_none() || !member.trust.unendorsed || needs.owners.trust(&needs.owner, owner)
+    {
+        return None;
+    }
+    let message = format!(
+        "the workload has Secrets, and owner '{owner}' is not endorsed yet: name it in `placement.owners`, or run `kubectl hanse endorse {owner}`"
+    );
+    Some(Exclusion::new("NotEndorsed", &message))
 }
 
 /// A host keeps its replicas while a new key is on its way.
