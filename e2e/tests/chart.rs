@@ -32,10 +32,11 @@ const WITHOUT_MONITORING: [&str; 2] = [
 const KINDS_OF_A_RELEASE: &str = "statefulset,deployment,poddisruptionbudget,service,serviceaccount,role,rolebinding,\
                                   networkpolicy,secret,clusterrole,clusterrolebinding,flowschema";
 
-const OBJECTS_OF_A_FOUNDER: [&str; 16] = [
+const OBJECTS_OF_A_FOUNDER: [&str; 17] = [
     "statefulset.apps/hanse",
     "deployment.apps/hanse-standby",
     "poddisruptionbudget.policy/hanse",
+    "service/hanse-dns",
     "service/hanse-fence",
     "service/hanse-headless",
     "service/hanse-peer",
@@ -52,10 +53,17 @@ const OBJECTS_OF_A_FOUNDER: [&str; 16] = [
 ];
 
 /// The environment of a founder's container with `ci/found-values.yaml`, without variables that have `valueFrom`.
-const SETTINGS_OF_A_FOUNDER: [(&str, &str); 21] = [
+const SETTINGS_OF_A_FOUNDER: [(&str, &str); 25] = [
     ("HANSE_ADMIN_LISTEN", "0.0.0.0:7444"),
     ("HANSE_CAPACITY", "Measured"),
     ("HANSE_DATA_DIR", "/var/lib/hanse"),
+    ("HANSE_DNS_EXTERNAL_ZONES", "acme.example"),
+    ("HANSE_DNS_PROBE_NETWORKS", "10.0.0.0/8"),
+    ("HANSE_DNS_RATE_LIMIT", "1000"),
+    (
+        "HANSE_DNS_ZONES",
+        "apps.acme.example,apps.beta.example=beta",
+    ),
     (
         "HANSE_FENCE_ASK",
         "hanse-fence.hanse-system.svc:7444,hanse-headless.hanse-system.svc:7444,hanse-standby.hanse-system.svc:7444",
