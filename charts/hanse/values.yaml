@@ -168,6 +168,25 @@ dns:
     loadBalancerClass: ""
     annotations: {}
 
+# Services that reach across members: docs/gateways.md.
+gateway:
+  enabled: false
+  # HOST:PORT at which other members reach it. Defaults to the load balancer of its Service. Without either it only calls out.
+  address: ""
+  replicas: 2
+  service:
+    type: LoadBalancer
+    # Port on each node for type NodePort. With 0, Kubernetes chooses it.
+    nodePort: 0
+    loadBalancerClass: ""
+    annotations: {}
+  resources:
+    requests:
+      cpu: 50m
+      memory: 64Mi
+    limits:
+      memory: 512Mi
+
 flowSchema:
   # Queue the operator's requests apart from those of other ServiceAccounts, so that a busy API server does not delay a failover.
   enabled: true

@@ -214,6 +214,10 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              gateway:
+                description: 'Where other members reach its gateway, as `host:port`, or `OutboundOnly` if the gateway has no address. Absent: no gateway is ready.'
+                maxLength: 260
+                type: string
               key:
                 description: 'The member''s Ed25519 public key in hexadecimal: who it is to its peers. The private half never leaves the cluster.'
                 maxLength: 64

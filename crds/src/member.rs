@@ -173,6 +173,10 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 260))]
     pub address: Option<String>,
+    /// Where other members reach its gateway, as `host:port`, or `OutboundOnly` if the gateway has no address. Absent: no gateway is ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 260))]
+    pub gateway: Option<String>,
     /// Whether another operator of it is ready to act when the active one goes. Without one, an operator that is gone for longer
     /// than a lease is a lost cluster.
     #[serde(default)]

@@ -38,12 +38,16 @@ pub const MANAGED_BY_LABEL: &str = "app.kubernetes.io/managed-by";
 pub const WORKLOAD_ANNOTATION: &str = "hanse.dev/workload";
 /// Label on a namespace that Hanse made for a guest: the guest's owner.
 pub const GUEST_LABEL: &str = "hanse.dev/guest";
+/// Label on a Service that stands in for a Service of a workload that runs in other clusters; its value is [`TRUE`].
+pub const STAND_IN_LABEL: &str = "hanse.dev/stand-in";
 /// Label on a `Member` that describes another cluster; its value is [`TRUE`]. Mirrored rows are read-only.
 pub const MIRRORED_LABEL: &str = "hanse.dev/mirrored";
 /// Label on the `ConfigMap` that lists what a placement applied in this host; its value is [`TRUE`].
 pub const INVENTORY_LABEL: &str = "hanse.dev/inventory";
 /// Annotation on a `Namespace` that was made for a guest: something in it stays, and so does it; its value is [`TRUE`].
 pub const KEEPS_ANNOTATION: &str = "hanse.dev/keeps";
+/// `status.gateway` of a `Member` whose gateway has no address.
+pub const OUTBOUND_ONLY: &str = "OutboundOnly";
 /// Value of the labels that only say yes.
 pub const TRUE: &str = "true";
 
@@ -117,3 +121,11 @@ pub const VOTE_INFIX: &str = ".hanse.dev/";
 pub const VOTE_WITHDRAWN: &str = "false";
 /// The beginning of the value with which the operator answers a vote that the ledger rejected.
 pub const VOTE_REJECTED: &str = "rejected: ";
+
+/// Whether a Service has [`STAND_IN_LABEL`] and is not a workload's own object.
+#[must_use]
+pub fn is_stand_in(metadata: &kube::core::ObjectMeta) -> bool {
+    let (labels, annotations) = (metadata.labels.as_ref(), metadata.annotations.as_ref());
+    labels.is_some_and(|it| it.contains_key(STAND_IN_LABEL))
+        && annotations.is_none_or(|it| !it.contains_key(WORKLOAD_ANNOTATION))
+}

@@ -129,6 +129,10 @@ pub struct Grant {
     /// more, so do not grant that kind.
     #[serde(default)]
     pub egress: Egress,
+    /// Whether this cluster's gateway carries the guest's connections: its pods here reach its Services in other clusters, and the other
+    /// way round. Hanse then adds Services and endpoint slices to the guest's namespace. Needs the chart value `gateway.enabled`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub gateway: bool,
     /// The most namespaces of each guest owner that may have workloads in this cluster. A namespace that already has workloads here
     /// stays when the limit is lowered. Absent: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]

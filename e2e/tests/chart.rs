@@ -32,19 +32,26 @@ const WITHOUT_MONITORING: [&str; 2] = [
 const KINDS_OF_A_RELEASE: &str = "statefulset,deployment,poddisruptionbudget,service,serviceaccount,role,rolebinding,\
                                   networkpolicy,secret,clusterrole,clusterrolebinding,flowschema";
 
-const OBJECTS_OF_A_FOUNDER: [&str; 17] = [
+const OBJECTS_OF_A_FOUNDER: [&str; 24] = [
     "statefulset.apps/hanse",
+    "deployment.apps/hanse-gateway",
     "deployment.apps/hanse-standby",
     "poddisruptionbudget.policy/hanse",
+    "poddisruptionbudget.policy/hanse-gateway",
     "service/hanse-dns",
     "service/hanse-fence",
+    "service/hanse-gateway",
     "service/hanse-headless",
     "service/hanse-peer",
     "service/hanse-standby",
     "serviceaccount/hanse",
+    "serviceaccount/hanse-gateway",
     "role.rbac.authorization.k8s.io/hanse",
+    "role.rbac.authorization.k8s.io/hanse-gateway",
     "rolebinding.rbac.authorization.k8s.io/hanse",
+    "rolebinding.rbac.authorization.k8s.io/hanse-gateway",
     "networkpolicy.networking.k8s.io/hanse",
+    "secret/hanse-gateway",
     "clusterrole.rbac.authorization.k8s.io/hanse-system:hanse",
     "clusterrole.rbac.authorization.k8s.io/hanse-system:hanse:workloads",
     "clusterrolebinding.rbac.authorization.k8s.io/hanse-system:hanse",
@@ -53,7 +60,7 @@ const OBJECTS_OF_A_FOUNDER: [&str; 17] = [
 ];
 
 /// The environment of a founder's container with `ci/found-values.yaml`, without variables that have `valueFrom`.
-const SETTINGS_OF_A_FOUNDER: [(&str, &str); 25] = [
+const SETTINGS_OF_A_FOUNDER: [(&str, &str); 27] = [
     ("HANSE_ADMIN_LISTEN", "0.0.0.0:7444"),
     ("HANSE_CAPACITY", "Measured"),
     ("HANSE_DATA_DIR", "/var/lib/hanse"),
@@ -73,6 +80,8 @@ const SETTINGS_OF_A_FOUNDER: [(&str, &str); 25] = [
         "hanse-operator:0.1.0@sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
     ),
     ("HANSE_FOUND", "true"),
+    ("HANSE_GATEWAY_ADDRESS", "gateway.acme.example:7445"),
+    ("HANSE_GATEWAY_NAME", "hanse-gateway"),
     ("HANSE_HEARTBEAT", "2s"),
     ("HANSE_JURISDICTION", "EU"),
     ("HANSE_JURISDICTIONS", "BALTICS=EE+LT+LV,DACH=AT+CH+DE"),

@@ -18,6 +18,7 @@
 //! - [`report`]: decisions and their results become status.
 //! - [`ops`]: probes, metrics, the log, notifications.
 //! - [`fence`]: the container that ends a pod whose lease is over.
+//! - [`gateway`]: the process that forwards connections to Services in other members.
 //! - [`enter`], [`run`]: how a cluster becomes a member, and how the modules are connected.
 
 pub mod authors;
@@ -26,6 +27,7 @@ pub mod cluster;
 pub mod enter;
 pub mod environment;
 pub mod fence;
+pub mod gateway;
 pub mod identity;
 pub mod invitation;
 mod names;
@@ -37,6 +39,7 @@ pub mod replicate;
 pub mod report;
 pub mod run;
 pub mod seal;
+mod services;
 pub mod settings;
 pub mod uplink;
 pub mod voter;

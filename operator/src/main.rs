@@ -2,6 +2,7 @@
 
 use std::{
     io::{self, IsTerminal as _, Write as _},
+    path::Path,
     process::ExitCode,
 };
 
@@ -10,11 +11,14 @@ use clap::Parser;
 use hanse_operator::{
     backup, cluster,
     environment::Environment,
-    fence,
+    fence, gateway,
     ops::{probe, telemetry},
     peer::TcpNetwork,
     run::Operator,
-    settings::{Action, Arguments, FenceArguments, LogFormat, RunArguments, VolumeArguments},
+    settings::{
+        Action, Arguments, FenceArguments, LogFormat, RunArguments, VolumeArguments,
+        gateway::GatewayArguments,
+    },
 };
 use kube::config::Kubeconfig;
 use tracing::{info, warn};
@@ -24,6 +28,7 @@ async fn main() -> ExitCode {
     let result = match Arguments::parse().action {
         Action::Run(arguments) => run(*arguments).await,
         Action::Fence(arguments) => fence(arguments).await,
+        Action::Gateway(arguments) => serve_gateway(arguments).await,
         Action::Backup(volume) => back_up(volume).await,
         Action::Restore(volume) => restore(&volume),
         Action::Ready { addresses } => probe::await_ready(&addresses).await,
@@ -74,6 +79,14 @@ async fn fence(arguments: FenceArguments) -> anyhow::Result<()> {
     fence::run(arguments).await
 }
 
+/// Runs a gateway until it is asked to stop.
+async fn serve_gateway(arguments: GatewayArguments) -> anyhow::Result<()> {
+    telemetry::init(arguments.log_format)?;
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let client = client(arguments.kubeconfig.as_deref()).await?;
+    Box::pin(gateway::run(arguments, client, stop_requested())).await
+}
+
 /// Runs one operator with this machine's sockets, clock and randomness until it is asked to stop.
 async fn run(arguments: RunArguments) -> anyhow::Result<()> {
     telemetry::init(arguments.log_format)?;
@@ -88,7 +101,10 @@ async fn run(arguments: RunArguments) -> anyhow::Result<()> {
     let network = TcpNetwork {
         via: arguments.via(),
     };
-    let mut environment = Environment::of_this_machine(network, Some(client(&arguments).await?));
+    let mut environment = Environment::of_this_machine(
+        network,
+        Some(client(arguments.kubeconfig.as_deref()).await?),
+    );
     environment.build.raises_after = arguments.raise_level_after;
     let stop = stop_requested();
     tokio::pin!(stop);
@@ -103,8 +119,8 @@ async fn run(arguments: RunArguments) -> anyhow::Result<()> {
 }
 
 /// A client of the API server that the arguments or the environment name.
-async fn client(arguments: &RunArguments) -> anyhow::Result<kube::Client> {
-    let mut config = match &arguments.kubeconfig {
+async fn client(kubeconfig: Option<&Path>) -> anyhow::Result<kube::Client> {
+    let mut config = match kubeconfig {
         Some(path) => {
             let kubeconfig = Kubeconfig::read_from(path)
                 .with_context(|| format!("failed to read --kubeconfig {}", path.display()))?;
@@ -119,15 +135,15 @@ async fn client(arguments: &RunArguments) -> anyhow::Result<kube::Client> {
             .context("no cluster found; name one with --kubeconfig")?,
     };
     // kube takes `HTTPS_PROXY` for every API server, whatever `NO_PROXY` says. An operator is beside its API server.
-    if !names_proxy(arguments) {
+    if !names_proxy(kubeconfig) {
         config.proxy_url = None;
     }
     cluster::connect(config).context("failed to make a client of the API server")
 }
 
 /// Whether the current cluster of the kubeconfig has a `proxy-url`.
-fn names_proxy(arguments: &RunArguments) -> bool {
-    let read = match &arguments.kubeconfig {
+fn names_proxy(kubeconfig: Option<&Path>) -> bool {
+    let read = match kubeconfig {
         Some(path) => Kubeconfig::read_from(path),
         None => Kubeconfig::read(),
     };

@@ -17,6 +17,7 @@
 //! * [`client`]: dialling, and detecting that a peer is gone.
 //! * [`redirect`]: a refusal that names the voters to ask instead. [`succession`]: one that offers another ledger to follow.
 //!   [`revocation`]: that of a member that was revoked.
+//! * `tunnel`: the connections between gateways, and `read_ahead`: their buffers.
 //! * [`reachability`]: which voters reach one another.
 //! * [`proto`]: the messages, and [`codec`]: how those between members and voters are encoded.
 
@@ -25,17 +26,19 @@ pub mod client;
 pub mod codec;
 pub mod connections;
 pub mod credentials;
-mod handshakes;
+pub(crate) mod handshakes;
 pub(crate) mod lease_key;
 pub mod network;
 pub mod proto;
 pub mod reachability;
+pub(crate) mod read_ahead;
 pub mod redirect;
 pub mod refusals;
 pub mod revocation;
 pub mod server;
 pub mod succession;
 pub mod tls;
+pub(crate) mod tunnel;
 
 #[cfg(test)]
 mod tests;

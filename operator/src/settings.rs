@@ -5,6 +5,7 @@
 
 pub mod dns;
 mod fence;
+pub mod gateway;
 mod timings;
 
 use std::{
@@ -41,6 +42,8 @@ pub enum Action {
     Run(Box<RunArguments>),
     /// End the other processes of this pod when its member's lease is over.
     Fence(FenceArguments),
+    /// Forward connections between the pods of this cluster and Services in other members.
+    Gateway(gateway::GatewayArguments),
     /// Write the ledger to standard output, while the operator runs. It has all that users wrote, Secrets included: encrypt it.
     Backup(VolumeArguments),
     /// Put a backup from standard input onto the volume of a member, if no replica of the ledger is left anywhere.
@@ -177,6 +180,8 @@ pub struct RunArguments {
     pub raise_level_after: Duration,
     #[command(flatten)]
     pub dns: dns::DnsArguments,
+    #[command(flatten)]
+    pub gateway: gateway::GatewaySettings,
     /// Receives a JSON event for each failover that touches this owner's workloads
     #[arg(long, env = "HANSE_NOTIFY_URL", hide_env_values = true)]
     pub notify_url: Option<String>,
@@ -258,6 +263,7 @@ pub struct Settings {
     pub fence: Option<FenceImage>,
     pub isolation: Isolation,
     pub dns: dns::DnsSettings,
+    pub gateway: gateway::GatewaySettings,
     /// The other owners that may host a workload without `placement.owners`; `None` for any.
     pub default_owners: Option<BTreeSet<OwnerName>>,
 }
@@ -296,6 +302,7 @@ impl RunArguments {
             },
             default_owners: self.default_owners()?,
             dns: self.dns.settings(&self.name, &self.owner)?,
+            gateway: self.gateway.clone(),
         })
     }
 

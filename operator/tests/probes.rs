@@ -65,6 +65,7 @@ fn newcomer(data_dir: &std::path::Path) -> Settings {
         isolation: hanse_core::isolation::Isolation::default(),
         default_owners: None,
         dns: hanse_operator::settings::dns::DnsSettings::default(),
+        gateway: hanse_operator::settings::gateway::GatewaySettings::default(),
     }
 }
 

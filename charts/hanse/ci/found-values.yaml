@@ -20,3 +20,4 @@ priorityClassName: system-cluster-critical
 tolerations: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
 timings: {lease: 6s, heartbeat: 2s}
 dns: {zones: [apps.acme.example, apps.beta.example=beta], externalZones: [acme.example], probeNetworks: [10.0.0.0/8]}
+gateway: {enabled: true, address: "gateway.acme.example:7445"}

@@ -127,6 +127,14 @@
 - name: HANSE_DNS_RATE_LIMIT
   value: {{ dig "rateLimit" 1000 .Values.dns | int | quote }}
 {{- end }}
+{{- if (.Values.gateway).enabled }}
+- name: HANSE_GATEWAY_NAME
+  value: {{ include "hanse.fullname" . }}-gateway
+{{- with .Values.gateway.address }}
+- name: HANSE_GATEWAY_ADDRESS
+  value: {{ . | quote }}
+{{- end }}
+{{- end }}
 - name: HANSE_LOG_FORMAT
   value: {{ .Values.log.format | quote }}
 - name: RUST_LOG

@@ -78,6 +78,20 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, patch]
+  {{- if (.Values.gateway).enabled }}
+  # To lead Services to the gateway, and to stand in for the Services of workloads that run elsewhere.
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [list, watch, create, patch, delete]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list, watch, create, patch, delete]
+  {{- else }}
+  # To clean up after a gateway was turned off.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list, delete]
+  {{- end }}
   {{- if eq (.Values.capacity | default "Measured") "Measured" }}
   # To measure how much this cluster can still run.
   - apiGroups: [""]

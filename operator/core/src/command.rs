@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     certificate::Handover,
+    gateway::Gateway,
     governance::Motion,
     grant::Grant,
     id::{
@@ -259,6 +260,12 @@ pub enum Command {
         /// All its zones.
         zones: Zones,
     },
+    /// The issuer's gateway is ready and has this key and address.
+    PublishGateway {
+        /// `None` withdraws it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        gateway: Option<Gateway>,
+    },
     /// Keys for Secrets are to be encrypted to this public key of the issuer.
     PublishRecipient {
         /// A recipient of age.
@@ -349,7 +356,9 @@ impl Command {
             | Self::RotateKey { .. }
             | Self::PublishRecipient { .. }
             | Self::ShareKey { .. } => (Lane::Member, Level::TRUST),
-            Self::PublishZones { .. } => (Lane::Member, Level::TRAFFIC),
+            Self::PublishZones { .. } | Self::PublishGateway { .. } => {
+                (Lane::Member, Level::TRAFFIC)
+            }
             Self::HandOver { .. } => (Lane::Leader, Level::TRUST),
             Self::Fail { .. } => (Lane::Member, Level::TASKS_FAIL),
             Self::Try { .. } => (Lane::Member, Level::TRIALS),

@@ -95,7 +95,7 @@ pub struct Grant {
     /// The pod-security level of the namespace made for the guest.
     pub pod_security: PodSecurity,
     /// What else limits the guest there.
-    #[serde(default, skip_serializing_if = "GuestLimits::has_no_quota")]
+    #[serde(default, skip_serializing_if = "GuestLimits::is_unpublished")]
     pub limits: GuestLimits,
 }
 
@@ -103,7 +103,9 @@ impl Grant {
     /// The first level at which these may be published.
     #[must_use]
     pub fn level_of(grants: &[Self]) -> Level {
-        if grants.iter().all(|grant| grant.limits.has_no_quota()) {
+        if grants.iter().any(|grant| grant.limits.gateway) {
+            Level::TRAFFIC
+        } else if grants.iter().all(|grant| grant.limits.is_unpublished()) {
             Level::FIRST
         } else {
             Level::GUEST_QUOTAS
@@ -117,6 +119,7 @@ impl Grant {
         if level < Level::GUEST_QUOTAS {
             told.limits.quota.clear();
         }
+        told.limits.gateway &= level >= Level::TRAFFIC;
         told
     }
 }
@@ -131,11 +134,14 @@ pub struct GuestLimits {
     /// Whom they may reach. No other member needs to know.
     #[serde(skip)]
     pub egress: Egress,
+    /// Whether this member's gateway carries their connections.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub gateway: bool,
 }
 
 impl GuestLimits {
-    fn has_no_quota(&self) -> bool {
-        self.quota.is_empty()
+    fn is_unpublished(&self) -> bool {
+        self.quota.is_empty() && !self.gateway
     }
 }
 
@@ -150,7 +156,7 @@ pub enum Egress {
 }
 
 impl Grant {
-    fn is_about(&self, workload: &WorkloadKey) -> bool {
+    pub(crate) fn is_about(&self, workload: &WorkloadKey) -> bool {
         let owner = match &self.grantee {
             Grantee::Any => true,
             Grantee::Owner(owner) => *owner == workload.owner,
@@ -237,7 +243,7 @@ pub fn covering_grant<'a>(
     })
 }
 
-fn terms(grant: &Grant, workload: &WorkloadKey) -> Consent {
+pub(crate) fn terms(grant: &Grant, workload: &WorkloadKey) -> Consent {
     match &grant.host_namespace {
         Some(namespace) => Consent {
             namespace: namespace.to_string(),

@@ -154,6 +154,11 @@ string_id!(
 );
 
 impl ObjectName {
+    /// The name that sorts before all other names.
+    pub(crate) fn first() -> Self {
+        Self("0".into())
+    }
+
     /// Whether operators below level 3 cannot parse it.
     pub(crate) fn is_long(&self) -> bool {
         !self.0.split('.').all(is_dns_label)

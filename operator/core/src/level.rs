@@ -107,7 +107,7 @@ impl Level {
     /// keys, and Secrets are sealed.
     pub const TRUST: Self = Self(3);
 
-    /// Workloads have host names, and members publish their DNS zones.
+    /// Workloads have host names, members publish their DNS zones and gateways, and grants may include the gateway.
     pub const TRAFFIC: Self = Self(3);
 
     /// The newest that this build knows.

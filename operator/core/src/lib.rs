@@ -33,6 +33,7 @@
 //! - [`checkup`]: the findings of an operator about its rights and its peers.
 //! - [`quorum`]: who should vote, and [`election`]: when a voter stands for election.
 //! - [`slice`]: the part of it that one member receives.
+//! - [`gateway`]: Services that reach across members.
 //! - [`health`]: how a host's objects are doing.
 //! - [`invariants`]: what holds of the ledger whatever happens, and [`mutation`]: what shows that a breach is noticed.
 
@@ -52,6 +53,7 @@ pub mod election;
 pub mod expression;
 pub mod fence;
 pub mod fingerprint;
+pub mod gateway;
 pub mod governance;
 pub mod grant;
 pub mod health;

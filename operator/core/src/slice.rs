@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     command::{Attributes, Failure, SignedCommand},
     domain::FailureDomain,
+    gateway::{Export, Gateway, Peers, Tenant},
     governance::Pending,
     id::{
         Digest, Epoch, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey,
@@ -36,6 +37,7 @@ use crate::{
 
 mod absent;
 mod encode;
+mod gateways;
 mod host;
 mod kept;
 mod members;
@@ -78,6 +80,12 @@ pub struct Slice {
     /// The workloads with a host name in this member's zones.
     #[serde(default, skip_serializing_if = "OrdMap::is_empty")]
     pub names: OrdMap<WorkloadKey, Arc<Routed>>,
+    /// The gateways of each tenant for which this member's gateway takes part.
+    #[serde(default, skip_serializing_if = "OrdMap::is_empty")]
+    pub peers: OrdMap<Tenant, Arc<Peers>>,
+    /// The Services of these tenants.
+    #[serde(default, skip_serializing_if = "OrdMap::is_empty")]
+    pub exports: OrdMap<WorkloadKey, Arc<Export>>,
 }
 
 /// The ledger and its voters.
@@ -150,6 +158,9 @@ pub struct MemberView {
     /// The DNS zones that it answers for.
     #[serde(default, skip_serializing_if = "is_default")]
     pub zones: Zones,
+    /// Its gateway, while that is ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<Gateway>,
 }
 
 /// What a leader hears of one member. No entry of the ledger says it, and thousands of members may fall silent at once: others are told this

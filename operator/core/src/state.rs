@@ -398,6 +398,7 @@ impl State {
             Command::RotateKey { next } => self.rotate_key(&issuer, next),
             Command::PublishRecipient { recipient } => self.publish_recipient(&issuer, recipient),
             Command::PublishZones { zones } => self.publish_zones(&issuer, zones),
+            Command::PublishGateway { gateway } => self.publish_gateway(index, &issuer, gateway),
             Command::ShareKey { circle, shares } => self.share_key(index, circle, shares),
             Command::HandOver { handover } => self.hand_over(handover),
             Command::SetTimings { timings } => self.set_timings(index, timings),

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     certificate::Certificate,
+    gateway::{Export, Gateway, Tenant},
     id::{
         Digest, Epoch, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey,
         Signature, WorkloadKey,
@@ -60,6 +61,17 @@ pub enum Statement {
     Claim {
         workload: WorkloadKey,
         digest: Digest,
+    },
+    /// The [`Export`] of `workload` has the hash `digest`.
+    Export {
+        workload: WorkloadKey,
+        digest: Digest,
+    },
+    /// `member` is an allowed host of `tenant`, and has published `gateway`.
+    Gateway {
+        tenant: Tenant,
+        member: MemberName,
+        gateway: Gateway,
     },
     /// All members of `owner` are revoked.
     Expelled { owner: OwnerName },
@@ -113,16 +125,25 @@ impl Statement {
             Self::Claim { workload, digest } => state.workloads.get(workload).is_some_and(|row| {
                 !row.removed && Claim::of(&row.spec, row.born).digest() == *digest
             }),
-            Self::Hosts { workload, key } => state
-                .member_of(key)
-                .zip(state.workloads.get(workload))
-                .is_some_and(|((name, host), row)| {
-                    row.spec
-                        .placement
-                        .owners
-                        .allow(&workload.owner, &host.owner)
-                        && state.hosts_of(workload).any(|it| it == name)
-                }),
+            Self::Hosts { workload, key } => state.member_of(key).is_some_and(|(name, _)| {
+                state.is_allowed_host(workload, name)
+                    && state.hosts_of(workload).any(|it| it == name)
+            }),
+            Self::Export { workload, digest } => {
+                Export::of(state, workload).is_some_and(|it| it.digest() == *digest)
+            }
+            Self::Gateway {
+                tenant,
+                member,
+                gateway,
+            } => {
+                let row = state
+                    .members
+                    .get(member)
+                    .filter(|it| !it.lease.is_revoked());
+                row.is_some_and(|it| it.gateway.as_ref() == Some(gateway))
+                    && tenant.is_hosted_by(member, state)
+            }
             Self::Expelled { owner } => !state.has_members(owner),
             Self::Seats { addresses } => {
                 let voters = state
@@ -155,6 +176,8 @@ impl Statement {
                 .members
                 .get(asker)
                 .is_some_and(|row| row.zones.0.values().any(|it| it.owner == workload.owner)),
+            Self::Export { workload, .. } => Tenant::of(workload).is_hosted_by(asker, state),
+            Self::Gateway { tenant, .. } => tenant.is_hosted_by(asker, state),
             Self::Removal { host, .. } | Self::Epoch { host, .. } => host == asker,
             // The asker of `Current` has the signed command already.
             Self::Current { .. }

@@ -366,6 +366,7 @@ impl SimulatedMember {
             isolation: hanse_core::isolation::Isolation::default(),
             default_owners: None,
             dns: hanse_operator::settings::dns::DnsSettings::default(),
+            gateway: hanse_operator::settings::gateway::GatewaySettings::default(),
         }
     }
 }

@@ -1,9 +1,9 @@
 //! What every module that talks to the local API server shares.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 use hanse_core::{
-    id::{MemberName, OwnerName},
+    id::{MemberName, OwnerName, WorkloadKey},
     isolation::Isolation,
     workload::FenceImage,
 };
@@ -12,6 +12,7 @@ use kube::{
     Client,
     runtime::events::{Recorder, Reporter},
 };
+use tokio::sync::watch;
 
 use super::backlog::Backlog;
 use crate::environment::{Clock, Entropy};
@@ -37,6 +38,8 @@ pub struct Cluster {
     pub entropy: Entropy,
     /// How many workloads wait to be applied or stopped here.
     pub(crate) backlog: Backlog,
+    /// The workloads with a Service that the gateway does not reach from here, each with the cause.
+    pub(crate) unreachable: watch::Sender<BTreeMap<WorkloadKey, String>>,
 }
 
 impl Cluster {

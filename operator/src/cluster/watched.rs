@@ -124,6 +124,20 @@ impl<K, H: Held<K>> Watched<K, H> {
         objects.collect()
     }
 
+    /// Whether the object of that name is there.
+    pub(crate) fn has(&self, key: &ObjectKey) -> bool {
+        self.objects().contains_key(key)
+    }
+
+    /// The readable objects of one namespace.
+    pub(crate) fn in_namespace(&self, namespace: &str) -> Vec<Arc<K>> {
+        self.objects()
+            .range((namespace.to_owned(), String::new())..)
+            .take_while(|(key, _)| key.0 == namespace)
+            .filter_map(|(_, held)| held.as_ref().ok()?.read().ok())
+            .collect()
+    }
+
     /// The names of all objects.
     pub(crate) fn keys(&self) -> BTreeSet<ObjectKey> {
         self.objects().keys().cloned().collect()

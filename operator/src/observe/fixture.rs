@@ -22,6 +22,7 @@ use serde_json::json;
 pub(crate) fn slice(owner: &str, member: &str, index: u64) -> Slice {
     let view = MemberView {
         zones: hanse_core::zone::Zones::default(),
+        gateway: None,
         vouched: false,
         owner: owner.parse().unwrap(),
         key: PrivateKey::from_seed(&[1; 32]).public(),
@@ -38,6 +39,8 @@ pub(crate) fn slice(owner: &str, member: &str, index: u64) -> Slice {
     };
     Slice {
         names: OrdMap::new(),
+        peers: OrdMap::new(),
+        exports: OrdMap::new(),
         federation: FederationView {
             id: FederationId([1; 16]),
             index,

@@ -216,6 +216,7 @@ fn grant_of(written: &WrittenGrant) -> Result<Grant, ParseIdError> {
         pod_security,
         quota,
         egress,
+        gateway,
         ..
     } = written;
     let named = || {
@@ -247,6 +248,7 @@ fn grant_of(written: &WrittenGrant) -> Result<Grant, ParseIdError> {
         },
         limits: GuestLimits {
             quota: quota.clone(),
+            gateway: *gateway,
             egress: match egress {
                 hanse_crds::Egress::Public => Egress::Public,
                 hanse_crds::Egress::Any => Egress::Any,
@@ -299,6 +301,7 @@ mod tests {
             limits: GuestLimits {
                 quota: [("pods".to_owned(), "50".to_owned())].into(),
                 egress: Egress::Any,
+                gateway: false,
             },
         }
     }

@@ -15,7 +15,7 @@ pub(super) const MAX_HANDSHAKES: usize = 512;
 const GIVES_WAY_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
-pub(super) struct Handshakes(Mutex<Open>);
+pub(crate) struct Handshakes(Mutex<Open>);
 
 #[derive(Default)]
 struct Open {
@@ -25,7 +25,7 @@ struct Open {
 
 impl Handshakes {
     /// Runs one of them. `None` if it gave way to a newer one, or none gave way to it.
-    pub(super) async fn run<T>(&self, handshake: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn run<T>(&self, handshake: impl Future<Output = T>) -> Option<T> {
         let stop = CancellationToken::new();
         let number = self.begin(&stop)?;
         let done = stop.run_until_cancelled(handshake).await;

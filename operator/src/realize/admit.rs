@@ -115,6 +115,7 @@ impl Round<'_> {
                     built.shared = true;
                     return;
                 }
+                None if self.replaces_stand_in(&found) => true,
                 // Somebody has taken the marks off.
                 None if was_made && was_applied(&found) && !is_adopted(&found) => true,
                 None if is_namespace || self.may_adopt(built, &found).await => false,
@@ -141,6 +142,13 @@ impl Round<'_> {
                 }
                 None => !is_copy && !self.verified.is_guest(),
             }
+    }
+
+    /// Whether `found` is a Service that stood in for a Service of this owner while its workload ran elsewhere.
+    fn replaces_stand_in(&self, found: &DynamicObject) -> bool {
+        let owner = found.labels().get(names::OWNER_LABEL);
+        names::is_stand_in(&found.metadata)
+            && owner.is_some_and(|it| it == self.key().owner.as_str())
     }
 
     /// The workload that an object belongs to. One that was taken over, and that its workload has left for good, is nobody's.

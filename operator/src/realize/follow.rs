@@ -118,6 +118,7 @@ impl Host {
             stop.run_until_cancelled(self.follow_terms(agenda)),
             stop.run_until_cancelled(self.follow_guests(agenda)),
             stop.run_until_cancelled(self.follow_lease(agenda)),
+            stop.run_until_cancelled(self.follow_paths(agenda)),
             stop.run_until_cancelled(self.answer_trials()),
             stop.run_until_cancelled(self.autoscalers.follow(
                 &self.cluster.client,
@@ -236,6 +237,16 @@ impl Host {
                     .iter()
                     .flat_map(|slice| slice.placements.keys().cloned()),
             );
+        }
+    }
+
+    /// Marks the workloads whose Services the gateway stops reaching, or reaches again.
+    async fn follow_paths(&self, agenda: &Agenda<WorkloadKey>) {
+        let (mut unreachable, mut last) = (self.cluster.unreachable.subscribe(), Vec::new());
+        while unreachable.changed().await.is_ok() {
+            agenda.mark_all(last);
+            last = unreachable.borrow_and_update().keys().cloned().collect();
+            agenda.mark_all(last.clone());
         }
     }
 

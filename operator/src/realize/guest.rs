@@ -4,9 +4,10 @@ use std::{collections::BTreeMap, fmt::Debug};
 
 use hanse_core::{
     capacity::thousandths,
+    gateway::LISTEN_PORTS,
     grant::{Consent, Egress, GuestLimits},
     isolation::{GUEST_FENCES, GUEST_LIMITS, Network},
-    workload::GroupKind,
+    workload::{GATEWAY_LABEL, GroupKind},
 };
 use k8s_openapi::{
     NamespaceResourceScope,
@@ -66,6 +67,24 @@ impl Limits {
             fences: operators
                 .filter(|_| *egress == Egress::Public)
                 .map(to_operators),
+        }
+    }
+
+    /// Lets the guest's pods reach the gateway in the operators' `namespace`.
+    pub(super) fn open_gateway(&mut self, namespace: &str) {
+        let rule = json!({
+            "to": [{
+                "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+                "podSelector": {"matchExpressions": [{"key": GATEWAY_LABEL, "operator": "Exists"}]},
+            }],
+            "ports": [{"protocol": "TCP", "port": LISTEN_PORTS.start(), "endPort": LISTEN_PORTS.end()}],
+        });
+        if let Some(rules) = self
+            .egress
+            .as_mut()
+            .and_then(|it| it["egress"].as_array_mut())
+        {
+            rules.push(rule);
         }
     }
 
@@ -233,7 +252,15 @@ mod tests {
         insta::assert_json_snapshot!(usual.egress);
         let quota = [("requests.cpu".to_owned(), "8".to_owned())].into();
         let egress = Egress::Any;
-        let limited = Limits::of(&GuestLimits { quota, egress }, Some("hanse-system"), &[]);
+        let limited = Limits::of(
+            &GuestLimits {
+                quota,
+                egress,
+                gateway: false,
+            },
+            Some("hanse-system"),
+            &[],
+        );
         assert_eq!((usual.fences, limited.fences), (None, None));
         assert_eq!(limited.quota, Some(json!({"hard": {"requests.cpu": "8"}})));
         assert_eq!((limited.defaults.is_some(), limited.egress), (true, None));

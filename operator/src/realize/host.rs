@@ -7,7 +7,7 @@ use std::{
 
 use hanse_core::{
     command::Command,
-    health::Rules,
+    health::{Rules, bounded},
     id::{Generation, WorkloadKey},
     slice::{AssignedPlacement, PlacementPhase, PlacementReport, Reports, Slice},
     state::Removal,
@@ -220,6 +220,13 @@ impl Host {
 
     /// Reports a placement. A failure is logged once, not with each attempt.
     pub(super) fn report(&self, key: &WorkloadKey, mut report: PlacementReport) {
+        if let Some(cause) = self.cluster.unreachable.borrow().get(key)
+            && report.phase == PlacementPhase::Ready
+            && report.ready > 0
+        {
+            (report.phase, report.ready) = (PlacementPhase::Applied, 0);
+            report.message = bounded(cause);
+        }
         self.add_endpoints(key, &mut report);
         let mut reports = self.reports.lock();
         let before = reports.placements.get(key);

@@ -106,11 +106,11 @@ impl Namespaces {
         let mut limits = None;
         if let Some(level) = consent.pod_security.filter(|_| ours) {
             let operators = has_fences.then_some(cluster.namespace.as_str());
-            limits = Some(Limits::of(
-                &consent.limits,
-                operators,
-                &cluster.isolation.cluster_networks,
-            ));
+            let networks = &cluster.isolation.cluster_networks;
+            let limits = limits.insert(Limits::of(&consent.limits, operators, networks));
+            if consent.limits.gateway {
+                limits.open_gateway(&cluster.namespace);
+            }
             namespace["metadata"]["labels"] = json!({
                 names::GUEST_LABEL: owner.as_str(),
                 names::OWNER_LABEL: owner.as_str(),

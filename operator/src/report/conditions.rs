@@ -225,7 +225,7 @@ fn why_together(owned: &OwnedWorkload) -> String {
         return String::new();
     }
     format!(
-        "; replicas run only beside an endpoint of Service {} (`{ENDPOINTS_ANNOTATION}: Anywhere` lifts that)",
+        "; replicas run only where they reach Service {}, locally or through gateways (`{ENDPOINTS_ANNOTATION}: Anywhere` lifts that)",
         names.join(", ")
     )
 }

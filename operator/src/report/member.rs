@@ -70,6 +70,12 @@ pub(super) fn status(before: &MemberStatus, question: &Question<'_>, now: &Time)
     status.version = given(&row.version);
     status.level = Some(small(row.level.0));
     status.address = row.seat.as_ref().and_then(|seat| given(&seat.address));
+    status.gateway = row.gateway.as_ref().map(|gateway| {
+        let address = gateway.address.as_deref();
+        address
+            .unwrap_or(hanse_crds::names::OUTBOUND_ONLY)
+            .to_owned()
+    });
     status.workloads = length(row.placements);
     let held = lease == Lease::Held && !heard.silent && !heard.control_plane_down;
     let ready = Condition::new(READY, held, reason, message, now.clone());

@@ -7,6 +7,7 @@ use hanse_core::{
     slice::Reports,
     timings::Timings,
 };
+use tokio::sync::watch;
 
 use super::{Attachment, RealizeMetrics};
 use crate::{
@@ -17,6 +18,7 @@ use crate::{
     ops::{notify, webhook::Webhook},
     realize,
     report::{self, Reported},
+    services,
     settings::Settings,
     uplink::{OwnCapacity, Uplink},
 };
@@ -92,6 +94,7 @@ fn local_cluster(settings: &Settings, environment: &Environment, client: kube::C
         clock: environment.clock.clone(),
         entropy: environment.entropy.clone(),
         backlog: Backlog::default(),
+        unreachable: watch::Sender::default(),
     }
 }
 
@@ -147,6 +150,13 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
             &cluster,
             catalog.subscribe()
         ))),
+        Box::pin(services::run(
+            &cluster,
+            uplink,
+            &terms,
+            &settings.gateway,
+            stop
+        )),
         notify::run(&cluster, uplink, &local, webhook, stop),
     );
 }

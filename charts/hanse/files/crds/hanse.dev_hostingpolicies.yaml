@@ -67,6 +67,9 @@ spec:
                       - Public
                       - Any
                       type: string
+                    gateway:
+                      description: 'Whether this cluster''s gateway carries the guest''s connections: its pods here reach its Services in other clusters, and the other way round. Hanse then adds Services and endpoint slices to the guest''s namespace. Needs the chart value `gateway.enabled`.'
+                      type: boolean
                     hostnames:
                       description: 'The host names that Ingresses, Gateways, routes and external-dns annotations may claim, at most 64. `*.example.com` allows all names below `example.com`. A rule without a host name needs `*`. Empty: none. Absent: all.'
                       items:

@@ -343,6 +343,7 @@ fn member(number: usize) -> Result<Member> {
         kinds: None,
         versions: None,
         forbidden_kinds: None,
+        gateway: None,
         zones: hanse_core::zone::Zones::default(),
         trust: hanse_core::state::MemberTrust::default(),
         seat: None,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hanse_core::checkup::{Checkup, Probe};
-use hanse_crds::{FederationStatus, Member, MemberStatus, Quorum};
+use hanse_crds::{FederationStatus, Member, MemberStatus, Quorum, names::OUTBOUND_ONLY};
 
 use super::line::Line;
 use crate::{federation::named, prose::count};
@@ -18,6 +18,7 @@ impl Membership {
     pub(super) fn lines(&self) -> Vec<Line> {
         let mut lines = vec![self.version(), self.rights(), self.address(), self.quorum()];
         lines.extend(self.links());
+        lines.extend(self.gateway());
         lines.push(self.majority("owner", |member| member.status.as_ref()?.owner.as_deref()));
         lines.push(self.majority("provider", |member| member.spec.provider.as_deref()));
         lines
@@ -83,6 +84,27 @@ impl Membership {
             );
         }
         Line::passed("rights", "the operator may run usual applications")
+    }
+
+    /// `None` in a federation without gateways.
+    fn gateway(&self) -> Option<Line> {
+        let mut statuses = self.members.iter().filter_map(|it| it.status.as_ref());
+        statuses.find(|it| it.gateway.is_some())?;
+        Some(match self.status_of(self.own_name())?.gateway.as_deref() {
+            None => Line::warning(
+                "gateway",
+                "other members have a gateway, and this member has none that is ready",
+                "set the chart value `gateway.enabled`, or look at the pods of the Deployment `hanse-gateway`",
+            ),
+            Some(OUTBOUND_ONLY) => Line::warning(
+                "gateway",
+                "it has no address, so other members cannot reach the Services here",
+                "wait for the load balancer of the Service `hanse-gateway`, or set the chart value `gateway.address`",
+            ),
+            Some(address) => {
+                Line::passed("gateway", &format!("is ready, and published at {address}"))
+            }
+        })
     }
 
     fn address(&self) -> Line {

@@ -35,6 +35,7 @@ fn state(lease: Lease) -> State {
         kinds: None,
         versions: None,
         forbidden_kinds: None,
+        gateway: None,
         zones: crate::zone::Zones::default(),
         trust: crate::state::MemberTrust::default(),
         seat: None,

@@ -43,6 +43,7 @@ fn member(row: &str) -> (String, Member) {
         kinds: None,
         versions: None,
         forbidden_kinds: None,
+        gateway: None,
         zones: crate::zone::Zones::default(),
         trust: crate::state::MemberTrust::default(),
         seat: Some(Seat {

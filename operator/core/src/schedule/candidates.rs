@@ -155,7 +155,11 @@ impl Candidates {
         let objection = self.objection((name, member), subjects);
         let is_same = match &objection {
             None => {
-                let same = |before: &Member| before.attributes == member.attributes;
+                let same = |before: &Member| {
+                    before.attributes == member.attributes
+                        && before.gateway == member.gateway
+                        && (member.gateway.is_none() || before.grants == member.grants)
+                };
                 self.has(name) && before.is_some_and(same)
             }
             Some(exclusion) => {

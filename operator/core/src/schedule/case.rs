@@ -80,7 +80,10 @@ impl<'a> Case<'a> {
         };
         let counts = workload.spec.counts_with(observations.wanted(key));
         let ahead = workload.ahead(&counts);
-        let endpoints = Endpoints::of(&workload.spec, &counts);
+        let hosts = candidates
+            .iter()
+            .chain(state.placements.of(key).map(|(host, _)| host));
+        let endpoints = Endpoints::of(state, key, &workload.spec, &counts, hosts);
         let least = match endpoints.smallest_share() {
             Some(share) => vec![pods.added(None, &share)],
             None => pods.least(workload.spec.placement.mode, &ahead),
@@ -333,6 +336,7 @@ impl<'a> Case<'a> {
         surges
             || self.is_special()
             || !self.workload.avoided.is_empty()
+            || self.endpoints.depends_on_gateways()
             || self.workload.rebalances()
             || self.workload.spec.placement.has_affinity()
             || self.workload.spec.bundle.is_some()

@@ -164,8 +164,7 @@ impl Exchange {
         select::divide_limits(case, &all, shares, &mut after);
         select::give_tasks(case, shares, &mut after);
         let breaks = case.broken_rule(&after).is_some() && case.broken_rule(shares).is_none();
-        let strands = case.endpoints.anchor().is_some() && case.endpoints.gap(&after).is_some();
-        (!breaks && !strands).then_some(after)
+        (!breaks && !case.endpoints.rejects(&after)).then_some(after)
     }
 
     /// What all of them have if it is divided anew, and who gives gets no more.

@@ -136,6 +136,10 @@ pub(super) fn shares(
         let mut divided = case.divide((target, total), hosts, &current, most, zones);
         if case.endpoints.is_backend(target) && !case.is_together(target) {
             let mut required = hosts_of_clients(case, held, &shares);
+            if case.endpoints.is_local_backend(target) {
+                let local_anchor = case.endpoints.local_anchor();
+                required.extend(local_anchor.iter().flat_map(|it| hosts_of(it, &shares)));
+            }
             required.retain(|name| most(name) > 0);
             endpoints::cover(&mut divided, &required);
         }
@@ -184,12 +188,16 @@ fn hosts_by_endpoints(
         return None;
     }
     if target != anchor {
-        return Some(hosts_of(anchor, shares));
+        return Some(match case.endpoints.local_anchor() {
+            _ if case.is_together(target) => hosts_of(anchor, shares),
+            Some(local_anchor) if local_anchor != target => hosts_of(local_anchor, shares),
+            Some(_) | None => case.endpoints.within_reach(hosts_of(anchor, shares)),
+        });
     }
     if is_running || !(case.is_together(target) || case.counts.of(target) == 1) {
         return None;
     }
-    // One host will run everything: the host of the volumes, or else a host with room for all replicas.
+    // One host gets the anchor: the host of the volumes, or a host that gateways reach, or else a host with room for all replicas.
     let clients = hosts_of_clients(case, held, shares);
     let usable = hosts.iter().filter(|name| case.limit(name) > 0);
     let beside_volumes: BTreeSet<_> = usable
@@ -197,11 +205,17 @@ fn hosts_by_endpoints(
         .filter(|name| clients.contains(*name))
         .cloned()
         .collect();
+    let is_forwarded = case.endpoints.local_anchor() != Some(anchor);
+    let callable = usable
+        .clone()
+        .filter(|name| is_forwarded && case.endpoints.is_callable(name) && case.has_room(name))
+        .cloned()
+        .collect();
     let roomy = usable
         .filter(|name| !case.is_narrow(name))
         .cloned()
         .collect();
-    [beside_volumes, roomy]
+    [beside_volumes, callable, roomy]
         .into_iter()
         .find(|hosts| !hosts.is_empty())
 }

@@ -34,6 +34,7 @@ mod endpoints;
 mod exhaustive;
 mod failback;
 mod fleets;
+mod gateways;
 mod headroom;
 mod increments;
 mod parts;
@@ -346,6 +347,7 @@ pub(crate) fn member_row(name: &str, seed: u8) -> Member {
         kinds: None,
         versions: None,
         forbidden_kinds: None,
+        gateway: None,
         zones: crate::zone::Zones::default(),
         trust: crate::state::MemberTrust::default(),
         seat: None,

@@ -289,6 +289,7 @@ mod tests {
     fn row(version: usize) -> MemberView {
         MemberView {
             zones: crate::zone::Zones::default(),
+            gateway: None,
             owner: "acme".parse().unwrap(),
             key: PrivateKey::from_seed(&[1; 32]).public(),
             vouched: false,

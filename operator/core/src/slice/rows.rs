@@ -54,6 +54,7 @@ pub(super) fn member(state: &State, name: &MemberName) -> Option<MemberView> {
     let row = state.members.get(name)?;
     Some(MemberView {
         zones: row.zones.clone(),
+        gateway: row.gateway.clone(),
         owner: row.owner.clone(),
         key: row.key,
         vouched: row.voucher.is_some(),

@@ -5,8 +5,12 @@ use std::{collections::BTreeSet, mem, sync::Arc};
 use imbl::{OrdMap, OrdSet};
 
 use super::{
-    AssignedPlacement, FederationView, OwnedWorkload, Slice, Standing, encode::Recent,
-    members::MemberList, names::routed, rows, set,
+    AssignedPlacement, FederationView, OwnedWorkload, Slice, Standing,
+    encode::Recent,
+    gateways::{GatewayRows, Moment},
+    members::MemberList,
+    names::routed,
+    rows, set,
 };
 use crate::{
     id::{MemberName, OwnerName, WorkloadKey},
@@ -31,6 +35,7 @@ pub struct Slices {
     pub(super) recent: Recent,
     hosts: OrdMap<MemberName, OfHost>,
     owners: OrdMap<OwnerName, OfOwner>,
+    gateways: GatewayRows,
     /// Whose workloads the findings of each number are about: the same needs are never those of two owners.
     finders: OrdMap<u64, OwnerName>,
 }
@@ -87,6 +92,7 @@ impl Slices {
             recent: Recent::default(),
             hosts: OrdMap::new(),
             owners: OrdMap::new(),
+            gateways: GatewayRows::default(),
             finders: OrdMap::new(),
         }
     }
@@ -118,6 +124,7 @@ impl Slices {
         }
         let host = self.hosts.get(member).cloned().unwrap_or_default();
         let owner = self.owners.get(&row.owner).cloned().unwrap_or_default();
+        let gateway = self.gateways.of(member);
         Some(Slice {
             federation: self.federation.clone()?,
             members: self.members.rows().clone(),
@@ -127,6 +134,8 @@ impl Slices {
             workloads: owner.workloads,
             findings: owner.findings,
             names: host.names,
+            peers: gateway.peers,
+            exports: gateway.exports,
         })
     }
 
@@ -140,6 +149,7 @@ impl Slices {
         let mut workloads = self.tell_owners(&state, &standing, &mut news);
         workloads.extend(self.follow_zones(&state));
         self.tell_name_servers(&workloads, &mut news);
+        self.tell_gateways(&state, &standing, &mut news);
         self.tell_findings(&standing, &mut news);
         self.list_members(&state, &standing, &mut news);
         self.tell_federation(&mut news);
@@ -264,6 +274,15 @@ impl Slices {
                 }
             }
         }
+    }
+
+    fn tell_gateways(&mut self, state: &State, standing: &Standing, news: &mut News) {
+        let now = Moment {
+            state: &self.state,
+            standing: &self.standing,
+        };
+        let told = self.gateways.advance(Moment { state, standing }, now);
+        news.members.extend(told);
     }
 
     fn tell_findings(&mut self, heard: &Standing, news: &mut News) {

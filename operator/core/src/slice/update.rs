@@ -14,6 +14,7 @@ use super::{
     packed::unpack,
 };
 use crate::{
+    gateway::{Export, Peers, Tenant},
     id::{MemberName, WorkloadKey},
     schedule::Findings,
     state::Removal,
@@ -121,6 +122,12 @@ pub struct Difference {
     /// Changes of the names in its zones.
     #[serde(default, skip_serializing_if = "TableDifference::is_empty")]
     pub names: TableDifference<WorkloadKey, Arc<Routed>>,
+    /// Changes of its tenants' gateways.
+    #[serde(default, skip_serializing_if = "TableDifference::is_empty")]
+    pub peers: TableDifference<Tenant, Arc<Peers>>,
+    /// Changes of their Services.
+    #[serde(default, skip_serializing_if = "TableDifference::is_empty")]
+    pub exports: TableDifference<WorkloadKey, Arc<Export>>,
     /// Placements and workloads of which something else changes than the specification.
     #[serde(default, skip_serializing_if = "Parts::is_empty")]
     pub parts: Parts,
@@ -138,6 +145,8 @@ impl Difference {
             workloads: TableDifference::between(&from.workloads, &to.workloads),
             findings: TableDifference::between(&from.findings, &to.findings),
             names: TableDifference::between(&from.names, &to.names),
+            peers: TableDifference::between(&from.peers, &to.peers),
+            exports: TableDifference::between(&from.exports, &to.exports),
             parts: Parts::default(),
         }
     }
@@ -155,7 +164,9 @@ impl Difference {
             && self.removals.is_empty()
             && self.workloads.is_empty()
             && self.findings.is_empty()
-            && self.names.is_empty())
+            && self.names.is_empty()
+            && self.peers.is_empty()
+            && self.exports.is_empty())
     }
 }
 
@@ -186,6 +197,8 @@ impl Slice {
                 difference.workloads.apply(&mut slice.workloads);
                 difference.findings.apply(&mut slice.findings);
                 difference.names.apply(&mut slice.names);
+                difference.peers.apply(&mut slice.peers);
+                difference.exports.apply(&mut slice.exports);
                 (slice, difference.parts)
             }
         };

@@ -116,6 +116,7 @@ impl State {
             | Command::RotateKey { .. }
             | Command::PublishRecipient { .. }
             | Command::PublishZones { .. }
+            | Command::PublishGateway { .. }
             | Command::Volunteer { .. }
             | Command::ChangeAddress { .. }
             | Command::PublishGrants { .. }

@@ -19,6 +19,15 @@ impl State {
         decided
     }
 
+    /// Whether `placement.owners` of `workload` allows the owner of `member`.
+    pub(crate) fn is_allowed_host(&self, workload: &WorkloadKey, member: &MemberName) -> bool {
+        let rows = self.workloads.get(workload).zip(self.members.get(member));
+        rows.is_some_and(|(row, host)| {
+            let owners = &row.spec.placement.owners;
+            owners.allow(&workload.owner, &host.owner)
+        })
+    }
+
     /// The members that have something of a workload, or have to remove it.
     pub(crate) fn hosts_of(&self, workload: &WorkloadKey) -> impl Iterator<Item = &MemberName> {
         let placed = self.placements.of(workload).map(|(host, _)| host);

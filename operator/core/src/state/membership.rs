@@ -242,6 +242,7 @@ impl State {
         let unendorsed = self.receive_owner(&owner, sponsor.as_ref());
         let member = Member {
             zones: crate::zone::Zones::default(),
+            gateway: None,
             trust: MemberTrust {
                 unendorsed,
                 ..MemberTrust::default()

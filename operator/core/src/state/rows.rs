@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{outcome::Outcome, trust::MemberTrust};
 use crate::{
     command::{Attributes, Failure, Lane, SignedCommand},
+    gateway::Gateway,
     grant::Grant,
     id::{Digest, Epoch, Generation, MemberName, NodeId, OwnerName, PublicKey},
     level::Level,
@@ -102,6 +103,9 @@ pub struct Member {
     /// The DNS zones that it answers for.
     #[serde(default, skip_serializing_if = "is_default")]
     pub zones: Zones,
+    /// Its gateway, while that is ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<Gateway>,
     /// Its seat in the Raft group, where it offered to vote.
     pub seat: Option<Seat>,
     /// Its right to run what it was given.

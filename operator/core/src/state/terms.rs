@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::{Rejection, State};
 use crate::{
     command::Attributes,
+    gateway::{Gateway, check_address},
     grant::{Grant, MAX_GRANTS, MAX_QUOTA},
     id::{Epoch, Generation, MemberName},
     level::Level,
@@ -95,6 +96,23 @@ impl State {
     ) -> Result<(), Rejection> {
         zones.check().map_err(Rejection::invalid)?;
         self.member_mut(issuer)?.zones = zones;
+        Ok(())
+    }
+
+    pub(super) fn publish_gateway(
+        &mut self,
+        index: u64,
+        issuer: &MemberName,
+        gateway: Option<Gateway>,
+    ) -> Result<(), Rejection> {
+        if let Some(address) = gateway.as_ref().and_then(|it| it.address.as_ref()) {
+            check_address(address).map_err(Rejection::invalid)?;
+        }
+        let member = self.member_mut(issuer)?;
+        if member.gateway != gateway {
+            member.gateway = gateway;
+            member.generation = Generation(index);
+        }
         Ok(())
     }
 

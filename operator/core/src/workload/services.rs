@@ -8,7 +8,7 @@ use crate::json::Json;
 /// The annotation of a Service that says whether each host needs an endpoint of it: `Local` or `Anywhere`.
 pub const ENDPOINTS_ANNOTATION: &str = "hanse.dev/endpoints";
 
-/// A Service of which each host needs an endpoint.
+/// A Service with the objects behind it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LocalService {
     /// The name of the Service.
@@ -57,7 +57,7 @@ impl WorkloadSpec {
         services
     }
 
-    fn is_local(&self, service: &Manifest) -> bool {
+    pub(super) fn is_local(&self, service: &Manifest) -> bool {
         let is_everywhere = |it: &Manifest| match it.kind.as_str() {
             "ServiceExport" => it.name == service.name,
             "DaemonSet" => selects(service, it),

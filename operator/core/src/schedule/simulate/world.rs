@@ -81,6 +81,7 @@ impl World {
                     kinds: None,
                     versions: None,
                     forbidden_kinds: None,
+                    gateway: None,
                     zones: crate::zone::Zones::default(),
                     trust: MemberTrust {
                         supposed: true,

@@ -66,6 +66,7 @@ fn a_founder_enters_with_a_seat_and_without_a_sponsor() {
         versions: None,
         forbidden_kinds: None,
         zones: crate::zone::Zones::default(),
+        gateway: None,
         trust: MemberTrust::default(),
         seat: Some(Seat {
             node: FOUNDER_NODE,

@@ -1,0 +1,176 @@
+//! The configuration of a gateway for one tenant, and the decisions about each connection.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::{IpAddr, SocketAddr},
+};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Export, Gateway, Peers, Tenant};
+use crate::{
+    id::{MemberName, PublicKey, WorkloadKey},
+    workload::ServiceShape,
+};
+
+/// The most Services of a tenant: at about 500 bytes each, its table fits a `ConfigMap`.
+const MAX_SERVICES: usize = 1_000;
+
+/// The most pods behind one Service of a host that get connections from other members.
+pub const MAX_BACKENDS: usize = 64;
+
+/// A Service of the tenant.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SharedService {
+    /// The workload that has it.
+    pub workload: WorkloadKey,
+    /// Its selector and ports.
+    pub shape: ServiceShape,
+    /// Whether connections end when the workload moves.
+    pub is_single: bool,
+    /// Whether pods behind it are placed in this member.
+    pub is_here: bool,
+    /// The other members in which such pods are placed.
+    pub hosts: BTreeSet<MemberName>,
+}
+
+/// The certified facts about one tenant, as seen from one member.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct View {
+    /// The tenant.
+    pub tenant: Tenant,
+    /// The gateways of its other hosts.
+    pub peers: Peers,
+    /// Its Services by name.
+    pub services: BTreeMap<String, SharedService>,
+}
+
+impl View {
+    /// The view from `member`. Older workloads win disputed names, and come first within the limit.
+    #[must_use]
+    pub fn new(
+        member: &MemberName,
+        tenant: Tenant,
+        mut peers: Peers,
+        mut exports: Vec<(&WorkloadKey, &Export)>,
+    ) -> Self {
+        peers.remove(member);
+        exports.sort_by_key(|(_, export)| export.born);
+        let mut services = BTreeMap::new();
+        for (workload, export) in exports {
+            for (name, (shape, hosts)) in &export.services {
+                if services.len() == MAX_SERVICES || services.contains_key(name) {
+                    continue;
+                }
+                let service = SharedService {
+                    workload: workload.clone(),
+                    shape: shape.clone(),
+                    is_single: export.is_single,
+                    is_here: hosts.contains(member),
+                    hosts: hosts.iter().filter(|it| *it != member).cloned().collect(),
+                };
+                services.insert(name.clone(), service);
+            }
+        }
+        Self {
+            tenant,
+            peers,
+            services,
+        }
+    }
+
+    /// The gateways that can be called for `service`, in the order in which to try them: rotated by `turn`, silent members last.
+    #[must_use]
+    pub fn targets(&self, service: &str, turn: usize) -> Vec<(&MemberName, &Gateway)> {
+        let hosts = self.services.get(service).map(|it| &it.hosts);
+        let (mut silent, mut heard): (Vec<_>, Vec<_>) = hosts
+            .into_iter()
+            .flatten()
+            .filter_map(|host| self.peers.get_key_value(host))
+            .filter(|(_, peer)| peer.gateway.address.is_some())
+            .partition(|(_, peer)| peer.is_silent);
+        let first = turn.checked_rem(heard.len()).unwrap_or(0);
+        heard.rotate_left(first);
+        heard.append(&mut silent);
+        heard
+            .into_iter()
+            .map(|(name, peer)| (name, &peer.gateway))
+            .collect()
+    }
+
+    /// The peer whose gateway has one of `keys`.
+    #[must_use]
+    pub fn peer_with(&self, keys: &[PublicKey]) -> Option<&MemberName> {
+        let mut peers = self.peers.iter();
+        peers
+            .find(|(_, peer)| keys.contains(&peer.gateway.key))
+            .map(|(name, _)| name)
+    }
+
+    /// Whether a connection from here to `service` in `host` may stay open. Pods that leave a host may finish their requests, unless they
+    /// belong to a `Single`.
+    #[must_use]
+    pub fn keeps_outbound(&self, service: &str, host: &MemberName) -> bool {
+        let service = self.services.get(service);
+        self.peers.contains_key(host)
+            && service.is_some_and(|it| !it.is_single || it.hosts.contains(host))
+    }
+
+    /// Whether a connection from `caller` to `service` in this member may stay open.
+    #[must_use]
+    pub fn keeps_inbound(&self, service: &str, caller: &MemberName) -> bool {
+        let service = self.services.get(service);
+        self.peers.contains_key(caller) && service.is_some_and(|it| !it.is_single || it.is_here)
+    }
+}
+
+/// One port of a Service in this member.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Forward {
+    /// The port of the gateway pods that takes its connections.
+    pub listen: u16,
+    /// Its ready pods in this member.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backends: Vec<SocketAddr>,
+}
+
+/// All that a gateway knows about one tenant.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Table {
+    /// The facts from the ledger.
+    pub view: View,
+    /// The addresses of the tenant's pods in this member. No other address may call.
+    pub callers: BTreeSet<IpAddr>,
+    /// By Service and name of the port.
+    pub forwards: BTreeMap<String, BTreeMap<String, Forward>>,
+}
+
+impl Table {
+    /// The local pods behind a port. A host that a `Single` has left has none, even while its pod ends.
+    #[must_use]
+    pub fn backends(&self, service: &str, port: &str) -> &[SocketAddr] {
+        let shared = self.view.services.get(service);
+        let may_serve = shared.is_some_and(|it| !it.is_single || it.is_here);
+        let forward = self.forwards.get(service).and_then(|it| it.get(port));
+        forward.filter(|_| may_serve).map_or(&[], |it| &it.backends)
+    }
+
+    /// Whether this member's pods have to reach `service` through the gateway.
+    #[must_use]
+    pub fn needs_gateway(&self, service: &str) -> bool {
+        let mut forwards = self.forwards.get(service).into_iter().flatten();
+        let is_elsewhere = |it: &SharedService| !it.is_here || !it.hosts.is_empty();
+        forwards.all(|(_, it)| it.backends.is_empty())
+            && self.view.services.get(service).is_some_and(is_elsewhere)
+    }
+
+    /// All ports on which the gateway listens for this tenant.
+    pub fn listen_ports(&self) -> impl Iterator<Item = u16> {
+        let forwards = self.forwards.values().flat_map(BTreeMap::values);
+        forwards.map(|it| it.listen)
+    }
+}

@@ -1,0 +1,60 @@
+use super::*;
+
+#[test]
+fn an_address_needs_a_host_and_a_port() {
+    for good in [
+        "gateway.example.com:7445",
+        "192.0.2.1:443",
+        "[2001:db8::1]:7445",
+    ] {
+        assert_eq!(check_address(good), Ok(()));
+    }
+    for bad in [
+        "",
+        "example.com",
+        ":7445",
+        "example.com:0",
+        "https://example.com:443",
+        "a b:1",
+    ] {
+        assert!(check_address(bad).is_err(), "{bad}");
+    }
+}
+
+#[test]
+fn a_port_has_one_namespace_and_is_reused_last() {
+    let mut ports = ListenPorts::default();
+    assert!(ports.claim("shop", 20_001));
+    assert!(!ports.claim("bank", 20_001) && !ports.claim("bank", 7_445));
+    assert_eq!(
+        [(); 2].map(|()| ports.allocate("bank")),
+        [Some(20_000), Some(20_002)]
+    );
+    ports.release("bank", |port| port == 20_002);
+    let rest: Vec<_> = std::iter::from_fn(|| ports.allocate("shop")).collect();
+    assert_eq!(
+        (rest.len(), rest[0], rest.last()),
+        (9_998, 20_003, Some(&20_000))
+    );
+}
+
+#[test]
+fn silent_hosts_are_called_last_and_hosts_without_an_address_never() {
+    let peer = |address: Option<&str>, is_silent: bool| serde_json::json!({"gateway": {"key": PublicKey([1; 32]), "address": address}, "isSilent": is_silent});
+    let view: View = serde_json::from_value(serde_json::json!({
+        "tenant": "acme/shop",
+        "peers": {"a": peer(Some("a:1"), true), "b": peer(Some("b:1"), false), "c": peer(Some("c:1"), false), "d": peer(None, false)},
+        "services": {"db": {
+            "workload": "acme/shop/db", "shape": {"selector": {}, "ports": []},
+            "isSingle": false, "isHere": false, "hosts": ["a", "b", "c", "d", "e"],
+        }},
+    }))
+    .unwrap();
+    let order = |turn| {
+        view.targets("db", turn)
+            .iter()
+            .map(|it| it.0.as_str())
+            .collect::<String>()
+    };
+    assert_eq!([order(0), order(1)], ["bca", "cba"]);
+}

@@ -1,0 +1,232 @@
+//! The Services of a workload that gateways forward.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    LocalService, Manifest, ScaleTarget, WorkloadSpec,
+    services::{ENDPOINTS_ANNOTATION, selects},
+};
+use crate::json::Json;
+
+/// The label of gateway pods. A `NetworkPolicy` that names it is taken to let them pass.
+pub const GATEWAY_LABEL: &str = "hanse.dev/gateway";
+
+/// The most ports of a forwarded Service. Each takes a port of the gateway pods.
+const MAX_PORTS: usize = 16;
+
+/// The part of a Service that a member needs to stand in for it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceShape {
+    /// `spec.selector`.
+    pub selector: Json,
+    /// `spec.ports`.
+    pub ports: Vec<ServicePort>,
+}
+
+/// One TCP port of a Service.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServicePort {
+    /// Empty for the only port.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    /// The port that clients call.
+    pub port: u16,
+    /// The number or name of the pods' port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_port: Option<Json>,
+}
+
+impl WorkloadSpec {
+    /// The Services that pods in other members can reach through gateways.
+    #[must_use]
+    pub fn forwarded_services(&self) -> Vec<(LocalService, ServiceShape)> {
+        let services = self
+            .manifests
+            .iter()
+            .filter(|it| it.kind == "Service" && it.api_version == "v1");
+        let mut forwarded = Vec::new();
+        for service in services.filter(|it| self.is_forwarded(it)) {
+            let backends: Vec<_> = self
+                .manifests
+                .iter()
+                .filter(|it| it.is_scalable() && selects(service, it))
+                .map(|it| ScaleTarget::Object(it.id()))
+                .collect();
+            if let Some(shape) = shape_of(service).filter(|_| !backends.is_empty()) {
+                let name = service.name.clone();
+                forwarded.push((LocalService { name, backends }, shape));
+            }
+        }
+        forwarded
+    }
+
+    /// The names of the forwarded Services that need no local endpoint beside a gateway. A gateway refuses callers from outside the
+    /// namespace, such as load balancers, Ingress controllers and the API server, and a `NetworkPolicy` may refuse the gateway.
+    pub(crate) fn services_left_to_gateways(&self) -> Vec<String> {
+        if self.manifests.iter().any(may_block_gateways) {
+            return Vec::new();
+        }
+        let mut names: Vec<_> = self
+            .forwarded_services()
+            .into_iter()
+            .map(|(service, _)| service.name)
+            .collect();
+        names.retain(|name| !self.manifests.iter().any(|it| exposes(it, name)));
+        names
+    }
+
+    /// With the annotation, a Service is either local or left to a service mesh.
+    fn is_forwarded(&self, service: &Manifest) -> bool {
+        service.annotation(ENDPOINTS_ANNOTATION).is_none() && self.is_local(service)
+    }
+}
+
+/// `None` unless the Service has a cluster IP and only TCP ports.
+fn shape_of(service: &Manifest) -> Option<ServiceShape> {
+    let spec = &service.object()["spec"];
+    if spec["clusterIP"] == "None"
+        || spec["type"] == "ExternalName"
+        || spec["internalTrafficPolicy"] == "Local"
+    {
+        return None;
+    }
+    let ports = spec["ports"]
+        .as_array()
+        .filter(|it| (1..=MAX_PORTS).contains(&it.len()))?;
+    Some(ServiceShape {
+        selector: spec["selector"].clone(),
+        ports: ports.iter().map(port_of).collect::<Option<_>>()?,
+    })
+}
+
+fn port_of(port: &Json) -> Option<ServicePort> {
+    if port["protocol"].as_str().is_some_and(|it| it != "TCP") {
+        return None;
+    }
+    Some(ServicePort {
+        name: port["name"].as_str().unwrap_or_default().to_owned(),
+        port: u16::try_from(port["port"].as_u64()?).ok()?,
+        target_port: port.get("targetPort").filter(|it| !it.is_null()).cloned(),
+    })
+}
+
+/// Whether `manifest` leads callers from outside the namespace to `service`.
+fn exposes(manifest: &Manifest, service: &str) -> bool {
+    let (object, kind) = (manifest.object(), manifest.kind.as_str());
+    let spec = &object["spec"];
+    if kind == "Service" {
+        let is_internal = spec["type"].as_str().is_none_or(|it| it == "ClusterIP");
+        return manifest.name == service && !(is_internal && spec["externalIPs"].is_null());
+    }
+    let is_router = kind.contains("Route")
+        || kind.ends_with("WebhookConfiguration")
+        || ["Ingress", "APIService", "HTTPProxy", "VirtualService"].contains(&kind);
+    let is_name = |text: &str| text.split('.').next() == Some(service);
+    is_router
+        .then_some(vec![spec, &object["webhooks"]])
+        .or_else(|| (kind == "CustomResourceDefinition").then(|| vec![&spec["conversion"]]))
+        .is_some_and(|parts| parts.iter().any(|it| has_text(it, &is_name)))
+}
+
+fn has_text(json: &Json, is_sought: &impl Fn(&str) -> bool) -> bool {
+    match json {
+        Json::String(text) => is_sought(text),
+        Json::Array(items) => items.iter().any(|it| has_text(it, is_sought)),
+        Json::Object(fields) => fields
+            .iter()
+            .any(|(name, it)| is_sought(name) && name.contains('/') || has_text(it, is_sought)),
+        Json::Null | Json::Bool(_) | Json::Number(_) => false,
+    }
+}
+
+/// Whether `manifest` is a `NetworkPolicy` with a direction that is neither open to all peers nor names the gateways.
+fn may_block_gateways(manifest: &Manifest) -> bool {
+    if manifest.kind != "NetworkPolicy" {
+        return false;
+    }
+    let spec = &manifest.object()["spec"];
+    let blocks = |kind: &str, field: &str, peers: &str| {
+        let rules = spec[field].as_array().unwrap_or_default();
+        let applies = match spec["policyTypes"].as_array() {
+            Some(kinds) => kinds.iter().any(|it| *it == kind),
+            None => kind == "Ingress" || !rules.is_empty(),
+        };
+        // Gateways listen on ports of their own, so an egress rule with ports does not reach them.
+        let passes = |rule: &Json| {
+            let is_open = rule[peers].as_array().is_none_or(<[Json]>::is_empty);
+            is_open && (kind == "Ingress" || rule["ports"].is_null())
+                || has_text(&rule[peers], &|text| text == GATEWAY_LABEL)
+        };
+        applies && !rules.iter().any(passes)
+    };
+    blocks("Ingress", "ingress", "from") || blocks("Egress", "egress", "to")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::workload::{Mode, PlacementRules};
+
+    /// Whether Service `cache` is forwarded, and whether it is left to gateways.
+    fn verdict(patch: &Value, other: Option<Value>) -> (bool, bool) {
+        let mut service = json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": {"name": "cache"},
+            "spec": {"selector": {"app": "cache"}, "ports": [{"port": 6379}]},
+        });
+        json_patch::merge(&mut service, patch);
+        let deployment = json!({
+            "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cache"},
+            "spec": {"template": {"metadata": {"labels": {"app": "cache"}}}},
+        });
+        let manifests = [service, deployment].into_iter().chain(other).collect();
+        let rules = PlacementRules::new(Mode::Divided);
+        let spec = WorkloadSpec::new(manifests, rules, &"shop".parse().unwrap()).unwrap();
+        (
+            !spec.forwarded_services().is_empty(),
+            !spec.services_left_to_gateways().is_empty(),
+        )
+    }
+
+    #[test]
+    fn only_tcp_services_with_a_cluster_ip_are_forwarded() {
+        assert_eq!(verdict(&json!({}), None), (true, true));
+        let balanced = json!({"spec": {"type": "LoadBalancer"}});
+        assert_eq!(verdict(&balanced, None), (true, false));
+        for patch in [
+            json!({"spec": {"clusterIP": "None"}}),
+            json!({"spec": {"ports": [{"port": 53}, {"port": 53, "protocol": "UDP"}]}}),
+            json!({"spec": {"selector": {"app": "other"}}}),
+            json!({"spec": {"internalTrafficPolicy": "Local"}}),
+            json!({"metadata": {"annotations": {ENDPOINTS_ANNOTATION: "Local"}}}),
+            json!({"metadata": {"annotations": {ENDPOINTS_ANNOTATION: "Anywhere"}}}),
+        ] {
+            assert_eq!(verdict(&patch, None), (false, false), "{patch}");
+        }
+    }
+
+    #[test]
+    fn ingresses_and_network_policies_keep_a_service_local() {
+        let is_left = |kind: &str, spec: Value| {
+            let other = json!({"apiVersion": "networking.k8s.io/v1", "kind": kind, "metadata": {"name": "cache"}, "spec": spec});
+            verdict(&json!({}), Some(other)).1
+        };
+        let ingress = |name: &str| json!({"defaultBackend": {"service": {"name": name}}});
+        assert!(!is_left("Ingress", ingress("cache")));
+        assert!(is_left("Ingress", ingress("web")));
+        let from = |label: &str| json!({"ingress": [{"from": [{"podSelector": {"matchLabels": {label: "x"}}}]}]});
+        assert!(!is_left("NetworkPolicy", from("app")));
+        assert!(is_left("NetworkPolicy", from(GATEWAY_LABEL)));
+        assert!(!is_left("NetworkPolicy", json!({"podSelector": {}})));
+        let egress =
+            |rule: Value| json!({"ingress": [{"ports": [{"port": 6379}]}], "egress": [rule]});
+        assert!(is_left("NetworkPolicy", egress(json!({}))));
+        assert!(!is_left(
+            "NetworkPolicy",
+            egress(json!({"ports": [{"port": 53}]}))
+        ));
+    }
+}

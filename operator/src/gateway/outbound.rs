@@ -1,0 +1,252 @@
+//! Connections from the pods of this cluster. Each port of each Service has a listener of its own.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    future::pending,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use hanse_core::{gateway::Table, id::MemberName};
+use parking_lot::Mutex;
+use tokio::{
+    net::{TcpListener, TcpStream},
+    sync::{Semaphore, watch},
+    task::JoinHandle,
+    time::{Instant, sleep, timeout},
+};
+use tracing::{debug, warn};
+
+use super::{
+    metrics::{Direction, Outcome},
+    relay::{relay, reset},
+    router::{Router, Slot, accept, listen},
+};
+use crate::peer::tunnel::{Request, Tunnel, tune};
+
+/// A pod may call before the kubelet has reported its address. So many unknown callers may wait so long for a newer table.
+const MAX_UNKNOWN_CALLERS: usize = 1_024;
+const CALLER_KNOWN_WITHIN: Duration = Duration::from_secs(3);
+
+/// The time after which the next host is tried as well: three round trips between continents.
+const NEXT_HOST_AFTER: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The least time between two warnings of one listener.
+const WARN_EVERY: Duration = Duration::from_secs(10);
+
+/// The listeners of all tables.
+pub(super) struct Listeners {
+    router: Arc<Router>,
+    address: IpAddr,
+    /// By the name of the table's `ConfigMap`.
+    tables: BTreeMap<String, watch::Sender<Arc<Table>>>,
+    ports: BTreeMap<u16, Listener>,
+    unknown_callers: Arc<Semaphore>,
+}
+
+struct Listener {
+    table: String,
+    target: watch::Sender<Arc<Target>>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// The port of a Service that a listener stands for.
+struct Target {
+    router: Arc<Router>,
+    slot: Slot,
+    request: Request,
+    unknown_callers: Arc<Semaphore>,
+    warned: Mutex<Option<Instant>>,
+}
+
+impl Listeners {
+    pub(super) fn new(router: Arc<Router>, address: IpAddr) -> Self {
+        Self {
+            router,
+            address,
+            tables: BTreeMap::new(),
+            ports: BTreeMap::new(),
+            unknown_callers: Semaphore::new(MAX_UNKNOWN_CALLERS).into(),
+        }
+    }
+
+    /// Replaces or removes the table `name`.
+    pub(super) fn apply(&mut self, name: &str, table: Option<Table>) {
+        let table = table.map(Arc::new);
+        let slot = self.publish(name, table.clone());
+        let used: BTreeSet<_> = table.iter().flat_map(|it| it.listen_ports()).collect();
+        self.ports
+            .retain(|port, listener| listener.table != name || used.contains(port));
+        let Some((table, slot)) = table.zip(slot) else {
+            return;
+        };
+        for (service, forwards) in &table.forwards {
+            for (port, forward) in forwards {
+                let request = Request {
+                    tenant: table.view.tenant.clone(),
+                    service: service.clone(),
+                    port: Some(port.clone()),
+                };
+                self.listen(name, forward.listen, &slot, request);
+            }
+        }
+    }
+
+    /// Hands `table` to its tenant's open connections, or closes them.
+    fn publish(&mut self, name: &str, table: Option<Arc<Table>>) -> Option<Slot> {
+        let mut tenants = self.router.tenants.lock();
+        if let Some(sender) = self.tables.remove(name) {
+            let tenant = sender.borrow().view.tenant.clone();
+            let is_current = tenants
+                .get(&tenant)
+                .is_some_and(|slot| slot.table.same_channel(&sender.subscribe()));
+            match &table {
+                Some(table) if is_current && table.view.tenant == tenant => {
+                    sender.send_replace(table.clone());
+                    self.tables.insert(name.to_owned(), sender);
+                    return tenants.get(&tenant).cloned();
+                }
+                _ if is_current => drop(tenants.remove(&tenant)),
+                _ => {}
+            }
+        }
+        let (sender, receiver) = watch::channel(table?);
+        let slot = Slot::new(receiver);
+        tenants.insert(slot.current().view.tenant.clone(), slot.clone());
+        self.tables.insert(name.to_owned(), sender);
+        Some(slot)
+    }
+
+    fn listen(&mut self, table: &str, port: u16, slot: &Slot, request: Request) {
+        let target = Arc::new(Target {
+            router: self.router.clone(),
+            slot: slot.clone(),
+            request,
+            unknown_callers: self.unknown_callers.clone(),
+            warned: Mutex::default(),
+        });
+        if let Some(listener) = self.ports.get_mut(&port) {
+            table.clone_into(&mut listener.table);
+            listener.target.send_replace(target);
+            return;
+        }
+        let (target, targets) = watch::channel(target);
+        let address = SocketAddr::new(self.address, port);
+        // Bound here, so that the port is open before the gateway counts as ready.
+        let socket = listen(address).ok();
+        let listener = Listener {
+            table: table.to_owned(),
+            target,
+            task: tokio::spawn(serve(socket, address, targets)),
+        };
+        self.ports.insert(port, listener);
+    }
+}
+
+async fn serve(
+    mut socket: Option<TcpListener>,
+    address: SocketAddr,
+    targets: watch::Receiver<Arc<Target>>,
+) {
+    let listener = loop {
+        match socket.take().map_or_else(|| listen(address), Ok) {
+            Ok(listener) => break listener,
+            Err(error) => targets
+                .borrow()
+                .warn(&format!("cannot listen on {address}: {error}")),
+        }
+        sleep(NEXT_HOST_AFTER).await;
+    };
+    loop {
+        let (pod, from) = accept(&listener).await;
+        let target = targets.borrow().clone();
+        tokio::spawn(async move { target.forward(pod, from.ip().to_canonical()).await });
+    }
+}
+
+impl Target {
+    async fn forward(&self, pod: TcpStream, caller: IpAddr) {
+        let count = |outcome| self.router.metrics.count(Direction::Outbound, outcome);
+        let (mut slot, service) = (self.slot.clone(), &self.request.service);
+        if !self.is_tenant(caller).await {
+            count(Outcome::Denied);
+            self.warn(&format!(
+                "refused {caller}, which is no pod of the namespace"
+            ));
+            return reset(pod);
+        }
+        let Some(_permit) = self.router.admit(&slot).filter(|_| tune(&pod).is_ok()) else {
+            count(Outcome::Overloaded);
+            return reset(pod);
+        };
+        // kube-proxy may still send connections here when a local pod has become ready.
+        let port = self.request.port.as_deref().unwrap_or_default();
+        let backends = slot.current().backends(service, port).to_vec();
+        if let Some(local) = self.router.connect(&backends).await {
+            count(Outcome::Forwarded);
+            return relay(pod, local, pending()).await;
+        }
+        let Ok(Some((host, tunnel))) = Box::pin(timeout(CONNECT_TIMEOUT, self.call_any())).await
+        else {
+            count(Outcome::Unreachable);
+            self.warn("no other member took the connection");
+            return reset(pod);
+        };
+        count(Outcome::Forwarded);
+        let withdrawn = slot.withdrawn(|table| table.view.keeps_outbound(service, &host));
+        relay(pod, tunnel, withdrawn).await;
+    }
+
+    async fn is_tenant(&self, caller: IpAddr) -> bool {
+        if self.slot.current().callers.contains(&caller) {
+            return true;
+        }
+        let Ok(_waiting) = self.unknown_callers.try_acquire() else {
+            return false;
+        };
+        let mut tables = self.slot.table.clone();
+        let known = tables.wait_for(|table| table.callers.contains(&caller));
+        matches!(timeout(CALLER_KNOWN_WITHIN, known).await, Ok(Ok(_)))
+    }
+
+    /// Calls the hosts in turn. A slow host keeps its chance while the next host is called.
+    async fn call_any(&self) -> Option<(MemberName, Box<Tunnel>)> {
+        let identity = self.router.identity.borrow().clone()?;
+        let table = self.slot.current();
+        let targets = table
+            .view
+            .targets(&self.request.service, self.router.turn());
+        let (mut targets, mut calls) = (targets.into_iter(), FuturesUnordered::new());
+        loop {
+            if let Some((host, gateway)) = targets.next() {
+                let call = identity.call(gateway, &self.request);
+                calls.push(async move { (host, call.await) });
+            }
+            match timeout(NEXT_HOST_AFTER, calls.next()).await {
+                Ok(Some((host, Ok(tunnel)))) => return Some((host.clone(), Box::new(tunnel))),
+                Ok(Some((host, Err(error)))) => {
+                    debug!(%host, %error, "a gateway did not take a connection");
+                }
+                Ok(None) => return None,
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn warn(&self, message: &str) {
+        let mut warned = self.warned.lock();
+        if warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            *warned = Some(Instant::now());
+            warn!(tenant = %self.request.tenant, service = self.request.service, "{message}");
+        }
+    }
+}

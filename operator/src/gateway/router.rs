@@ -1,0 +1,151 @@
+//! The state that all connections of a gateway share: its key, the tenants' tables and the limits.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use hanse_core::gateway::{Table, Tenant};
+use parking_lot::Mutex;
+use prometheus::{IntGauge, Registry};
+use tokio::{
+    net::{TcpListener, TcpSocket, TcpStream},
+    sync::{OwnedSemaphorePermit, Semaphore, watch},
+    time::{sleep, timeout},
+};
+
+use super::metrics::Metrics;
+use crate::peer::tunnel::{Identity, tune};
+
+/// The most connections of a gateway pod, and of one tenant in it. A stalled connection takes up to 50 KiB.
+const MAX_CONNECTIONS: u32 = 8_192;
+const MAX_TENANT_CONNECTIONS: usize = 2_048;
+
+/// The time for a pod to accept a connection, and the most pods that are tried.
+const BACKEND_TIMEOUT: Duration = Duration::from_secs(1);
+const BACKEND_ATTEMPTS: usize = 3;
+
+/// The pause after a failed `accept`, which may fail again at once.
+const ACCEPT_AGAIN: Duration = Duration::from_millis(50);
+
+pub(super) struct Router {
+    /// `None` until the operator has written the key.
+    pub(super) identity: watch::Sender<Option<Arc<Identity>>>,
+    pub(super) tenants: Mutex<BTreeMap<Tenant, Slot>>,
+    pub(super) metrics: Metrics,
+    connections: Arc<Semaphore>,
+    turns: AtomicUsize,
+}
+
+/// One tenant. Its table's channel closes when the tenant leaves this member.
+#[derive(Clone)]
+pub(super) struct Slot {
+    pub(super) table: watch::Receiver<Arc<Table>>,
+    connections: Arc<Semaphore>,
+}
+
+/// The place of one connection within the limits.
+pub(super) struct Permit {
+    _of_tenant: OwnedSemaphorePermit,
+    _of_gateway: OwnedSemaphorePermit,
+    open: IntGauge,
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.open.dec();
+    }
+}
+
+impl Slot {
+    pub(super) fn new(table: watch::Receiver<Arc<Table>>) -> Self {
+        Self {
+            table,
+            connections: Semaphore::new(MAX_TENANT_CONNECTIONS).into(),
+        }
+    }
+
+    pub(super) fn current(&self) -> Arc<Table> {
+        self.table.borrow().clone()
+    }
+
+    /// Ends when the tenant has left, or its table no longer satisfies `is_kept`.
+    pub(super) async fn withdrawn(&mut self, is_kept: impl Fn(&Table) -> bool) {
+        let _ = self.table.wait_for(|table| !is_kept(table)).await;
+    }
+}
+
+impl Router {
+    pub(super) fn new(registry: &Registry) -> prometheus::Result<Self> {
+        Ok(Self {
+            identity: watch::Sender::new(None),
+            tenants: Mutex::default(),
+            metrics: Metrics::register(registry)?,
+            connections: Semaphore::new(MAX_CONNECTIONS as usize).into(),
+            turns: AtomicUsize::new(0),
+        })
+    }
+
+    /// `None` beyond a limit.
+    pub(super) fn admit(&self, slot: &Slot) -> Option<Permit> {
+        let permit = Permit {
+            _of_tenant: slot.connections.clone().try_acquire_owned().ok()?,
+            _of_gateway: self.connections.clone().try_acquire_owned().ok()?,
+            open: self.metrics.open.clone(),
+        };
+        permit.open.inc();
+        Some(permit)
+    }
+
+    /// Admits no more connections, and ends when all are closed.
+    pub(super) async fn await_idle(&self) {
+        let _all = self.connections.acquire_many(MAX_CONNECTIONS).await;
+    }
+
+    /// The next number of the round robin.
+    pub(super) fn turn(&self) -> usize {
+        self.turns.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// A connection to one of `backends`.
+    pub(super) async fn connect(&self, backends: &[SocketAddr]) -> Option<TcpStream> {
+        let first = self.turn().checked_rem(backends.len())?;
+        let rotated = backends[first..].iter().chain(&backends[..first]);
+        for backend in rotated.take(BACKEND_ATTEMPTS) {
+            if let Ok(Ok(socket)) = timeout(BACKEND_TIMEOUT, TcpStream::connect(backend)).await
+                && tune(&socket).is_ok()
+            {
+                return Some(socket);
+            }
+        }
+        None
+    }
+}
+
+/// Listens with a backlog for a pool of connections that opens at once.
+pub(super) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()?
+    } else {
+        TcpSocket::new_v6()?
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(2_048)
+}
+
+/// The next connection.
+pub(super) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
+    loop {
+        match listener.accept().await {
+            Ok(accepted) => return accepted,
+            Err(_) => sleep(ACCEPT_AGAIN).await,
+        }
+    }
+}

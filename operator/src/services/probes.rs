@@ -1,0 +1,96 @@
+//! Calls the gateways on which this member's pods depend. A workload whose Service is out of reach is not ready here.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures::{StreamExt as _, stream};
+use hanse_core::{
+    gateway::{Gateway, Table, Tenant},
+    id::{MemberName, WorkloadKey},
+};
+use tokio::time::{sleep, timeout};
+
+use super::watches::Watches;
+use crate::{
+    cluster::Cluster,
+    peer::tunnel::{Identity, Request, gateway_seeds},
+    replicate::witness::OwnMember as _,
+    uplink::Uplink,
+};
+
+const PROBE_EVERY: Duration = Duration::from_secs(5);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+const PROBES_AT_ONCE: usize = 16;
+
+/// Never ends. A fault counts when two probes in a row find it, because a new host learns its callers a moment later.
+pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, watches: &Watches) {
+    let mut last = BTreeMap::new();
+    loop {
+        sleep(PROBE_EVERY).await;
+        let Ok(identity) = Identity::new(&gateway_seeds(&uplink.ring())) else {
+            continue;
+        };
+        let namespaces = watches.served_namespaces();
+        let tables = namespaces.iter().filter_map(|it| watches.stored_table(it));
+        let probes: Vec<_> = tables.map(|table| faults(&identity, table)).collect();
+        let found: BTreeMap<_, _> = stream::iter(probes)
+            .buffer_unordered(PROBES_AT_ONCE)
+            .flat_map(stream::iter)
+            .collect()
+            .await;
+        let mut confirmed = found.clone();
+        confirmed.retain(|workload, _| last.contains_key(workload));
+        last = found;
+        cluster
+            .unreachable
+            .send_if_modified(|known| std::mem::replace(known, confirmed) != *known);
+    }
+}
+
+/// For each workload, a Service that runs only in members whose gateways do not answer.
+async fn faults(identity: &Identity, table: Table) -> BTreeMap<WorkloadKey, String> {
+    let mut answers: BTreeMap<&MemberName, Option<String>> = BTreeMap::new();
+    let mut faults = BTreeMap::new();
+    for (name, service) in table.view.services.iter().filter(|(_, it)| !it.is_here) {
+        let mut errors = Vec::new();
+        for (host, gateway) in table.view.targets(name, 0) {
+            if !answers.contains_key(host) {
+                answers.insert(
+                    host,
+                    probe(identity, &table.view.tenant, host, gateway).await,
+                );
+            }
+            errors.push(answers.get(host).cloned().flatten());
+        }
+        if let Some(errors) = errors.into_iter().collect::<Option<Vec<_>>>()
+            && let Some(error) = errors.first()
+        {
+            faults.insert(
+                service.workload.clone(),
+                format!("Service '{name}' is out of reach: {error}"),
+            );
+        }
+    }
+    faults
+}
+
+/// The error, if the gateway of `host` does not admit this member.
+async fn probe(
+    identity: &Identity,
+    tenant: &Tenant,
+    host: &MemberName,
+    gateway: &Gateway,
+) -> Option<String> {
+    let request = Request {
+        tenant: tenant.clone(),
+        service: String::new(),
+        port: None,
+    };
+    let error = match timeout(PROBE_TIMEOUT, identity.call(gateway, &request)).await {
+        Ok(result) => result.err()?.to_string(),
+        Err(_) => "no answer".to_owned(),
+    };
+    let address = gateway.address.as_deref().unwrap_or_default();
+    Some(format!(
+        "the gateway of {host} at {address} fails ({error}); check its chart value `gateway.address` and the firewalls"
+    ))
+}

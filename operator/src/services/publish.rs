@@ -1,0 +1,176 @@
+//! Gives the gateway its key, and tells the ledger while the gateway is ready.
+
+use std::{fmt::Debug, net::Ipv6Addr, time::Duration};
+
+use hanse_core::{
+    command::Command, gateway::Gateway, level::Level, state::Outcome, traffic::external_addresses,
+    workload::GATEWAY_LABEL,
+};
+use hanse_crds::names;
+use k8s_openapi::{
+    ByteString, NamespaceResourceScope,
+    api::{
+        core::v1::{ConfigMap, Secret, Service},
+        discovery::v1::EndpointSlice,
+    },
+};
+use kube::{
+    Api, Resource, ResourceExt as _,
+    api::{DeleteParams, ListParams, Patch},
+};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use super::{SEEDS_KEY, objects::slice_selector, watches::Watches};
+use crate::{
+    cluster::{CallError, Cluster, Failures, bounded, merging, optional},
+    peer::tunnel::{Identity, gateway_seeds},
+    replicate::witness::OwnMember as _,
+    uplink::Uplink,
+};
+
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// The time without a ready pod after which the gateway is withdrawn and the planner gathers replicas. A pod restarts faster.
+const WITHDRAW_AFTER: Duration = Duration::from_secs(30);
+
+/// The pause after a rejected command, and between writes of the key while no pod is ready: its Secret may have been replaced.
+const TRY_AGAIN: Duration = Duration::from_secs(5);
+
+/// Never ends.
+pub(super) async fn keep(
+    cluster: &Cluster,
+    uplink: &Uplink,
+    watches: &Watches,
+    address: Option<&str>,
+) {
+    watches.completed().await;
+    let (mut written, mut failures) = (None::<(Vec<u8>, Instant)>, Failures::default());
+    let (mut key, mut ready_at) = (None, Instant::now());
+    loop {
+        let is_ready = !watches.gateway_addresses().is_empty();
+        let seeds = gateway_seeds(&uplink.ring());
+        let is_written = written
+            .as_ref()
+            .is_some_and(|(last, at)| *last == seeds && (is_ready || at.elapsed() < TRY_AGAIN));
+        if !is_written {
+            let result = write_key(cluster, &watches.name, &seeds).await;
+            if let Some(error) = failures.first(&result) {
+                warn!(%error, secret = watches.name, "cannot write the gateway's key");
+            }
+            if result.is_ok() {
+                key = Identity::new(&seeds).ok().map(|it| it.public());
+                written = Some((seeds, Instant::now()));
+            }
+        }
+        if let Some(key) = key.filter(|_| is_ready) {
+            ready_at = Instant::now();
+            let address = address
+                .map(str::to_owned)
+                .or_else(|| load_balancer(watches));
+            publish(cluster, uplink, Some(Gateway { key, address })).await;
+        } else if ready_at.elapsed() >= WITHDRAW_AFTER {
+            publish(cluster, uplink, None).await;
+        }
+        sleep(LOOK_EVERY).await;
+    }
+}
+
+async fn write_key(cluster: &Cluster, name: &str, seeds: &[u8]) -> Result<(), CallError> {
+    let api = Api::<Secret>::namespaced(cluster.client.clone(), &cluster.namespace);
+    let patch = json!({"data": {SEEDS_KEY: ByteString(seeds.to_vec())}});
+    bounded(api.patch_metadata(name, &merging(), &Patch::Merge(patch)))
+        .await
+        .map(drop)
+}
+
+fn load_balancer(watches: &Watches) -> Option<String> {
+    let service = json!(watches.own_service.all().pop()?.1.ok()?);
+    let port = service["spec"]["ports"][0]["port"].as_u64()?;
+    let host = *external_addresses(&service).first()?;
+    Some(match host.parse::<Ipv6Addr>() {
+        Ok(_) => format!("[{host}]:{port}"),
+        Err(_) => format!("{host}:{port}"),
+    })
+}
+
+/// Proposes `gateway` if the ledger has another value.
+async fn publish(cluster: &Cluster, uplink: &Uplink, gateway: Option<Gateway>) {
+    let slice = uplink.slice().borrow().clone();
+    let differs = slice.is_some_and(|slice| {
+        let own = slice.members.get(&cluster.member);
+        slice.federation.level >= Level::TRAFFIC && own.is_some_and(|it| it.gateway != gateway)
+    });
+    if !differs {
+        return;
+    }
+    let address = gateway.as_ref().and_then(|it| it.address.as_deref());
+    info!(ready = gateway.is_some(), address, "publishing the gateway");
+    if let Ok(Outcome::Rejected { rejection }) =
+        uplink.propose(Command::PublishGateway { gateway }).await
+    {
+        warn!(%rejection, "cannot publish the gateway");
+        sleep(TRY_AGAIN).await;
+    }
+}
+
+/// If the ledger still has a gateway of this member: deletes its objects, and withdraws it.
+pub(super) async fn retire(cluster: &Cluster, uplink: &Uplink) {
+    let mut slices = uplink.slice();
+    loop {
+        let is_published = slices.wait_for(|slice| {
+            let own = slice
+                .as_ref()
+                .and_then(|it| it.members.get(&cluster.member));
+            own.is_some_and(|it| it.gateway.is_some())
+        });
+        if is_published.await.is_err() {
+            return;
+        }
+        let deleted = async {
+            delete_all::<EndpointSlice>(
+                cluster,
+                Api::all(cluster.client.clone()),
+                &slice_selector(),
+            )
+            .await?;
+            delete_all::<Service>(
+                cluster,
+                Api::all(cluster.client.clone()),
+                names::STAND_IN_LABEL,
+            )
+            .await?;
+            let tables = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+            delete_all::<ConfigMap>(cluster, tables, GATEWAY_LABEL).await
+        };
+        if let Err(error) = deleted.await {
+            warn!(%error, "cannot delete the objects of the former gateway");
+        }
+        publish(cluster, uplink, None).await;
+        sleep(TRY_AGAIN).await;
+    }
+}
+
+async fn delete_all<K>(cluster: &Cluster, api: Api<K>, selector: &str) -> Result<(), CallError>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+        + Clone
+        + Debug
+        + DeserializeOwned,
+{
+    for object in bounded(api.list_metadata(&ListParams::default().labels(selector))).await? {
+        if !object
+            .annotations()
+            .contains_key(names::WORKLOAD_ANNOTATION)
+        {
+            let api = Api::<K>::namespaced(
+                cluster.client.clone(),
+                &object.namespace().unwrap_or_default(),
+            );
+            optional(api.delete(&object.name_any(), &DeleteParams::default())).await?;
+        }
+    }
+    Ok(())
+}

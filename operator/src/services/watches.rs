@@ -1,0 +1,192 @@
+//! The local objects on which the gateway's tables depend.
+
+use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
+
+use hanse_core::{gateway::Table, workload::GATEWAY_LABEL};
+use hanse_crds::names;
+use k8s_openapi::api::{
+    core::v1::{ConfigMap, Pod, Service},
+    discovery::v1::EndpointSlice,
+};
+use kube::{Api, Client, Resource, core::ObjectMeta};
+use serde::{Deserialize, Deserializer};
+use tokio_util::sync::CancellationToken;
+
+use super::read_table;
+use crate::cluster::{
+    agenda::Agenda,
+    watched::{ObjectKey, Text, Watched},
+    watching,
+};
+
+/// The few fields of a pod that matter here. All pods of the cluster are held.
+#[derive(Debug, Clone, Deserialize, Resource)]
+#[resource(inherit = Pod)]
+pub(super) struct PodAddress {
+    #[serde(deserialize_with = "slim")]
+    metadata: ObjectMeta,
+    #[serde(default)]
+    spec: PodSpec,
+    #[serde(default)]
+    status: PodStatus,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct PodSpec {
+    host_network: bool,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct PodStatus {
+    #[serde(rename = "podIPs")]
+    pod_ips: Vec<PodIp>,
+    #[serde(rename = "conditions", deserialize_with = "has_ready")]
+    is_ready: bool,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+struct PodIp {
+    ip: IpAddr,
+}
+
+fn slim<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
+    let mut metadata = ObjectMeta::deserialize(deserializer)?;
+    (metadata.annotations, metadata.owner_references) = (None, None);
+    metadata
+        .labels
+        .take_if(|it| !it.contains_key(GATEWAY_LABEL));
+    Ok(metadata)
+}
+
+fn has_ready<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    #[derive(Deserialize)]
+    struct Condition {
+        r#type: String,
+        status: String,
+    }
+    let conditions = Vec::<Condition>::deserialize(deserializer)?;
+    Ok(conditions
+        .iter()
+        .any(|it| it.r#type == "Ready" && it.status == "True"))
+}
+
+pub(super) struct Watches {
+    /// The name of the gateway.
+    pub(super) name: String,
+    /// The operator's namespace.
+    pub(super) namespace: String,
+    pub(super) pods: Watched<PodAddress>,
+    /// The Services of workloads, and the stand-ins.
+    pub(super) services: Watched<Service, Text>,
+    /// Their `EndpointSlice`s, which get the labels of their Service.
+    pub(super) slices: Watched<EndpointSlice, Text>,
+    pub(super) tables: Watched<ConfigMap, Text>,
+    /// The Service of the gateway itself.
+    pub(super) own_service: Watched<Service>,
+}
+
+impl Watches {
+    pub(super) fn new(name: &str, namespace: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            namespace: namespace.to_owned(),
+            pods: Watched::default(),
+            services: Watched::default(),
+            slices: Watched::default(),
+            tables: Watched::default(),
+            own_service: Watched::default(),
+        }
+    }
+
+    pub(super) async fn keep(&self, client: &Client, stop: &CancellationToken) {
+        let (name, namespace) = (&self.name, &self.namespace);
+        let client = || client.clone();
+        // The address of a pod that has ended may belong to another pod.
+        let running = watching().fields("status.phase!=Succeeded,status.phase!=Failed");
+        let of_workloads = || watching().labels(names::WORKLOAD_LABEL);
+        let tables = watching().labels(&format!("{GATEWAY_LABEL}={name}"));
+        let own = watching().fields(&format!("metadata.name={name}"));
+        tokio::join!(
+            self.pods.keep(Api::all(client()), running, stop),
+            self.services.keep(Api::all(client()), of_workloads(), stop),
+            self.slices.keep(Api::all(client()), of_workloads(), stop),
+            self.tables
+                .keep(Api::namespaced(client(), namespace), tables, stop),
+            self.own_service
+                .keep(Api::namespaced(client(), namespace), own, stop),
+        );
+    }
+
+    pub(super) async fn completed(&self) {
+        self.pods.completed().await;
+        self.services.completed().await;
+        self.slices.completed().await;
+        self.tables.completed().await;
+        self.own_service.completed().await;
+    }
+
+    /// Marks each object on `agenda`, now and whenever it changes.
+    pub(super) fn tell(&self, agenda: &Agenda<ObjectKey>) {
+        self.pods.tell(agenda);
+        self.services.tell(agenda);
+        self.slices.tell(agenda);
+        self.tables.tell(agenda);
+    }
+
+    /// The addresses of the pods in `namespace`. A pod in the host's network shares its address with the node and other tenants.
+    pub(super) fn addresses_in(&self, namespace: &str) -> BTreeSet<IpAddr> {
+        let pods = self.pods.in_namespace(namespace);
+        pods.iter()
+            .filter(|pod| !pod.spec.host_network)
+            .flat_map(|pod| pod.status.pod_ips.iter().map(|it| it.ip))
+            .collect()
+    }
+
+    /// The primary addresses of the ready gateway pods.
+    pub(super) fn gateway_addresses(&self) -> BTreeSet<IpAddr> {
+        let is_serving = |pod: &&Arc<PodAddress>| {
+            let label = pod
+                .metadata
+                .labels
+                .as_ref()
+                .and_then(|it| it.get(GATEWAY_LABEL));
+            label == Some(&self.name)
+                && pod.status.is_ready
+                && pod.metadata.deletion_timestamp.is_none()
+        };
+        let pods = self.pods.in_namespace(&self.namespace);
+        pods.iter()
+            .filter(is_serving)
+            .filter_map(|pod| Some(pod.status.pod_ips.first()?.ip))
+            .collect()
+    }
+
+    /// The name of the `ConfigMap` with the table of `namespace`.
+    pub(super) fn table_name(&self, namespace: &str) -> String {
+        format!("{}.{namespace}", self.name)
+    }
+
+    /// The namespace whose table the `ConfigMap` `name` has.
+    pub(super) fn namespace_of<'a>(&self, name: &'a str) -> Option<&'a str> {
+        name.strip_prefix(&self.name)?.strip_prefix('.')
+    }
+
+    pub(super) fn has_table(&self, namespace: &str) -> bool {
+        self.tables
+            .has(&(self.namespace.clone(), self.table_name(namespace)))
+    }
+
+    pub(super) fn stored_table(&self, namespace: &str) -> Option<Table> {
+        let key = (self.namespace.clone(), self.table_name(namespace));
+        read_table(self.tables.get(&key)?.ok()?.as_ref())
+    }
+
+    /// The namespaces that have a table.
+    pub(super) fn served_namespaces(&self) -> Vec<String> {
+        let keys = self.tables.keys();
+        let namespaces = keys.iter().filter_map(|(_, name)| self.namespace_of(name));
+        namespaces.map(str::to_owned).collect()
+    }
+}
