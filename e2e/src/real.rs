@@ -21,6 +21,7 @@ use std::{env, fs, path::Path};
 use anyhow::{Context, Result};
 use flate2::read::GzDecoder;
 use futures::future::try_join_all;
+use tokio::process::Command;
 
 use self::machine::Software;
 pub use self::{client::HttpClient, machine::Machine, switch::Switch};
@@ -30,6 +31,7 @@ use crate::{
     lock::FileLock,
     package::{Archive, Image, Packages},
     testbed::Testbed,
+    tool::output_of,
     workspace::WorkDir,
 };
 
@@ -54,7 +56,7 @@ pub fn obstacle() -> Option<String> {
         "iptables",
         "nsenter",
         "pkill",
-        "/usr/lib/cni/bridge",
+        "/usr/lib/cni/ptp",
     ]
     .into_iter()
     .find(|program| !env::split_paths(&path).any(|directory| directory.join(program).is_file()))?;
@@ -144,6 +146,41 @@ impl RealFleet {
     pub async fn power_on(&mut self, name: &str) -> Result<()> {
         let position = self.position(name)?;
         self.machines[position].power_on(&self.switch).await
+    }
+
+    /// Gives each machine an image of a program of this host, with its shared libraries.
+    pub async fn import_program(&self, image: &str, program: &str) -> Result<()> {
+        let linked = output_of(
+            &format!("ldd {program}"),
+            Command::new("ldd").arg(program),
+            "",
+        )
+        .await?;
+        let libraries = linked.split_whitespace().filter(|it| it.starts_with('/'));
+        let mut files = Archive::default();
+        for path in libraries.chain([program]) {
+            files.add_program(path, fs::read(path)?);
+        }
+        let image = Image {
+            name: image,
+            entrypoint: program,
+            command: "--help",
+            environment: &[],
+            files,
+        };
+        let archive = self.work.path().join("program.tar");
+        image.write(&archive)?;
+        for machine in &self.machines {
+            let import = [
+                "ctr",
+                "--namespace=k8s.io",
+                "images",
+                "import",
+                &archive.to_string_lossy(),
+            ];
+            machine.on_node(&import).await?;
+        }
+        Ok(())
     }
 
     /// Ends all machines and deletes their files. A test that gets here has succeeded.

@@ -2,6 +2,8 @@
 //!
 //! The story asserts order, never seconds. It prints the seconds that `docs/figures.md` quotes.
 
+#[path = "real_pods/gateways.rs"]
+mod gateways;
 #[path = "real_pods/ticks.rs"]
 mod ticks;
 

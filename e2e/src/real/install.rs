@@ -1,6 +1,6 @@
 //! Runs the README's install commands, so that these cannot go out of date.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::{Machine, RealFleet};
 use crate::condition::{SOON, await_condition};
@@ -11,6 +11,34 @@ const OWNERS: [&str; 3] = ["amber", "fjord", "daugava"];
 
 /// The first machine founds the federation, the others join, and all consent to guests.
 pub async fn as_the_readme_says(fleet: &RealFleet) -> Result<()> {
+    install(fleet, "").await
+}
+
+/// The same with one gateway pod in each member, by the steps of `docs/gateways.md`.
+pub async fn with_gateways(fleet: &RealFleet) -> Result<()> {
+    install(fleet, "--set gateway.enabled=true,gateway.replicas=1").await?;
+    let grant = r#"kubectl patch hostingpolicy guests --type=json -p '[{"op": "add", "path": "/spec/grants/0/gateway", "value": true}]'"#;
+    for machine in &fleet.machines {
+        machine
+            .assign_load_balancer("hanse-system", "hanse-gateway")
+            .await?;
+        machine.shell(grant).await?;
+    }
+    for machine in &fleet.machines {
+        await_condition("the gateway is published", SOON, async || {
+            let checks = machine.shell("kubectl hanse check").await?;
+            ensure!(
+                checks.contains(&format!("{}:7445", machine.address())),
+                "{checks}"
+            );
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+async fn install(fleet: &RealFleet, helm_flags: &str) -> Result<()> {
     let founder = &fleet.machines[0];
     for (machine, owner) in fleet.machines.iter().zip(OWNERS) {
         let variables = format!(
@@ -26,7 +54,8 @@ pub async fn as_the_readme_says(fleet: &RealFleet) -> Result<()> {
                 .await?;
             "federation.invitationSecret"
         };
-        let install = commands(block, &variables)?;
+        let install = commands(block, &variables)?
+            .replace("helm install", &format!("helm install {helm_flags}"));
         tokio::try_join!(machine.shell(&install), provide_load_balancer(machine))?;
         machine
             .apply(include_str!("../../../examples/hosting-policy.yaml"))

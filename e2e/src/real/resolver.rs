@@ -2,8 +2,11 @@
 
 use std::{fs, path::Path, process::Stdio};
 
-use anyhow::Result;
-use tokio::process::{Child, Command};
+use anyhow::{Context as _, Result};
+use tokio::{
+    io::AsyncReadExt as _,
+    process::{Child, Command},
+};
 
 use super::RealFleet;
 use crate::{dns::NameServer, port::free_ports, process::Process, testbed::Testbed};
@@ -58,7 +61,7 @@ impl RealFleet {
         )?)
     }
 
-    /// Starts `pod load` on the switch. It ends when its standard input is closed.
+    /// Starts `pod load` on the switch, and waits until it has resolved `host`. It ends when its standard input is closed.
     pub async fn start_load(&self, host: &str) -> Result<Child> {
         let mut command = self
             .switch
@@ -69,7 +72,13 @@ impl RealFleet {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .kill_on_drop(true);
-        Ok(command.spawn()?)
+        let mut load = command.spawn()?;
+        let output = load.stdout.as_mut().context("no pipe from the client")?;
+        output
+            .read_u8()
+            .await
+            .context("the client could not resolve the name")?;
+        Ok(load)
     }
 }
 

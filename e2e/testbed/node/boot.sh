@@ -72,10 +72,11 @@ controllers() {
 }
 
 runtime() {
+  # Routed links need no module br_netfilter, and keep the address of a pod that calls a Service.
   cat >cni/pods.conflist <<END
 {"cniVersion": "0.4.0", "name": "pods", "plugins": [{
-  "type": "bridge", "bridge": "cni0", "isDefaultGateway": true, "ipMasq": true, "hairpinMode": true,
-  "ipam": {"type": "host-local", "subnet": "$PODS"}
+  "type": "ptp", "ipMasq": true,
+  "ipam": {"type": "host-local", "subnet": "$PODS", "routes": [{"dst": "0.0.0.0/0"}]}
 }]}
 END
   cat >containerd.toml <<END
@@ -120,9 +121,9 @@ resolvConf: ""
 volumePluginDir: /var/lib/kubelet/volume-plugins
 END
   start "$NODE" kubelet --config=kubelet.yaml --kubeconfig=admin.kubeconfig --node-ip="$ADDRESS"
-  # The limits of conntrack hold for the whole host; 0 leaves them alone. Masquerading does without the module br_netfilter.
+  # The limits of conntrack hold for the whole host; 0 leaves them alone.
   start "$NODE" kube-proxy --kubeconfig=admin.kubeconfig --cluster-cidr=$PODS --oom-score-adj=0 --conntrack-max-per-core=0 \
-    --masquerade-all --conntrack-min=0 --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0
+    --conntrack-min=0 --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0
   # Answers are cached for 30 s, as in most clusters.
   cat >Corefile <<END
 .:53 {

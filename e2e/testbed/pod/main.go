@@ -2,9 +2,10 @@
 //
 //	pod pause            PID 1 of a pod: waits and reaps
 //	pod serve FILE...    answers HTTP on port 8080 with the pod's name and the files' content
+//	pod count            answers GET /HOST on port 8080 with the next value of a counter in the Redis at HOST
 //	pod tick [stubborn]  prints the Unix time in milliseconds ten times a second; "stubborn" ignores SIGTERM
 //	pod get              requests each URL on standard input, and prints a line with the status and the body
-//	pod load DNS HOST    requests HOST 200 times a second until standard input ends, and prints a summary as JSON
+//	pod load DNS HOST    fills the cache of DNS and prints a line; requests HOST 200 times a second until standard input ends; prints JSON
 package main
 
 import (
@@ -27,13 +28,15 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		log.Fatal("usage: pod pause|serve|tick|get|load [ARGUMENTS]")
+		log.Fatal("usage: pod pause|serve|count|tick|get|load [ARGUMENTS]")
 	}
 	switch os.Args[1] {
 	case "pause":
 		pause()
 	case "serve":
 		serve(os.Args[2:])
+	case "count":
+		log.Fatal(http.ListenAndServe(":8080", http.HandlerFunc(count)))
 	case "tick":
 		tick(slices.Contains(os.Args, "stubborn"))
 	case "get":
@@ -65,6 +68,27 @@ func serve(files []string) {
 	log.Fatal(http.ListenAndServe(":8080", http.HandlerFunc(func(response http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(response, page)
 	})))
+}
+
+func count(response http.ResponseWriter, request *http.Request) {
+	reply, err := increment(strings.TrimPrefix(request.URL.Path, "/"))
+	if err != nil {
+		http.Error(response, err.Error(), http.StatusBadGateway)
+		return
+	}
+	fmt.Fprint(response, strings.Trim(reply, ":\r\n"))
+}
+
+// Opens a new connection, and does not retry.
+func increment(host string) (string, error) {
+	redis, err := net.DialTimeout("tcp", host+":6379", 4*time.Second)
+	if err != nil {
+		return "", err
+	}
+	defer redis.Close()
+	redis.SetDeadline(time.Now().Add(4 * time.Second))
+	fmt.Fprint(redis, "INCR visits\r\n")
+	return bufio.NewReader(redis).ReadString('\n')
 }
 
 func tick(stubborn bool) {
@@ -112,6 +136,10 @@ func load(server, host string) {
 		return dialer.DialContext(ctx, network, addresses[0].String()+":80")
 	}
 	client := &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
+	if _, err := resolver.LookupIP(context.Background(), "ip4", host+"."); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println()
 	input, stop := context.WithCancel(context.Background())
 	go func() {
 		io.Copy(io.Discard, os.Stdin)

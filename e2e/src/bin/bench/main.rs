@@ -16,6 +16,7 @@
 mod bulk;
 mod crowded;
 mod failover;
+mod gateway;
 mod ledger;
 mod path;
 mod planner;

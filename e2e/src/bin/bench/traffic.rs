@@ -14,12 +14,17 @@ use hanse_e2e::{
 use serde_json::{Map, Value, json};
 use tokio::{process::Child, time::sleep};
 
-use crate::queries::{self, SHOP};
+use crate::{
+    gateway,
+    queries::{self, SHOP},
+};
 
 const MEMBERS: [&str; 3] = ["lubeck", "bergen", "riga"];
 
 /// The only cluster of the workload's owner, `amber`.
 const HOME: &str = "lubeck";
+
+const TTL: Duration = Duration::from_secs(5);
 
 /// How long the client goes on after an event: three TTLs.
 const AFTERMATH: Duration = Duration::from_secs(15);
@@ -32,14 +37,22 @@ pub(crate) struct Arguments {
     /// Measure only the queries a second, which needs no root.
     #[arg(long)]
     queries_only: bool,
+    /// Measure only the gateways, which needs haproxy and no root.
+    #[arg(long, conflicts_with = "queries_only")]
+    gateway_only: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     let mut figures = Map::new();
-    if !arguments.queries_only {
+    if !(arguments.queries_only || arguments.gateway_only) {
         figures = Box::pin(outages()).await?;
     }
-    figures.insert("queries_per_second".into(), queries::compare().await?);
+    if !arguments.gateway_only {
+        figures.insert("queries_per_second".into(), queries::compare().await?);
+    }
+    if !arguments.queries_only {
+        figures.insert("gateway".into(), gateway::compare().await?);
+    }
     if arguments.json {
         return Ok(writeln!(io::stdout(), "{}", json!(figures))?);
     }
@@ -182,9 +195,11 @@ fn namespace_in(machine: &Machine) -> &'static str {
     }
 }
 
-/// Starts the client. Its clock starts here, just before the event.
+/// Starts the client just before the event. The resolver has then just cached the name for a whole TTL, which is the worst case.
+#[expect(clippy::disallowed_methods, reason = "the cached answer has to expire")]
 async fn begin(fleet: &RealFleet) -> Result<Child> {
     spread(fleet).await?;
+    sleep(TTL + Duration::from_secs(1)).await;
     fleet.start_load(SHOP).await
 }
 
