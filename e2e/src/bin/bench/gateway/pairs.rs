@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 use hanse_core::id::PrivateKey;
 use hanse_e2e::{Binaries, Fleet, free_ports};
 use k8s_openapi::ByteString;
-use rcgen::{CertificateParams, KeyPair, PKCS_ED25519};
+use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 
@@ -61,13 +61,20 @@ impl Pair {
     /// With default tuning, which includes the resumption of TLS sessions.
     pub(super) async fn of_haproxy(directory: &Path, backend: SocketAddr) -> Result<Self> {
         let [listen, port] = free_ports().await?;
-        let key = KeyPair::generate_for(&PKCS_ED25519)?;
+        // Version 1 of PKCS #8 (RFC 8410): OpenSSL 3.0 cannot read the version that rcgen generates.
+        let document = [
+            hex::decode("302e020100300506032b657004220420")?,
+            vec![7; 32],
+        ]
+        .concat();
+        let key = KeyPair::try_from(document)?;
         let certificate = CertificateParams::default().self_signed(&key)?;
         fs::write(
             directory.join("haproxy.pem"),
             certificate.pem() + &key.serialize_pem(),
         )?;
-        let tls = "ssl crt haproxy.pem ca-file haproxy.pem verify required ssl-min-ver TLSv1.3";
+        fs::write(directory.join("ca.pem"), certificate.pem())?;
+        let tls = "ssl crt haproxy.pem ca-file ca.pem verify required ssl-min-ver TLSv1.3";
         let proxies = [
             format!("bind 127.0.0.2:{listen}\n server host 127.0.0.3:{port} {tls}"),
             format!("bind 127.0.0.3:{port} {tls}\n server pod {backend}"),
@@ -79,7 +86,7 @@ impl Pair {
             fs::write(directory.join(&file), format!("{common}\n {proxy}\n"))?;
             let mut command = Command::new("haproxy");
             command
-                .args(["-q", "-db", "-f", &file])
+                .args(["-db", "-f", &file])
                 .current_dir(directory)
                 .kill_on_drop(true);
             processes.push(
