@@ -181,7 +181,7 @@ async fn a_blocked_path_is_reported_and_a_missing_gateway_gathers(
         ])
         .await?;
     let said = format!(
-        "Service 'redis' is out of reach: the gateway of {} at {}:7445 fails (no answer)",
+        "Service 'redis' is out of reach: the gateway of {} at {}:7445 cannot be called",
         server.name(),
         server.address()
     );

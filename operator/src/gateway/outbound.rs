@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    future::pending,
     net::{IpAddr, SocketAddr},
     sync::Arc,
     time::Duration,
@@ -21,8 +20,8 @@ use tracing::{debug, warn};
 
 use super::{
     metrics::{Direction, Outcome},
-    relay::{relay, reset},
-    router::{Router, Slot, accept, listen},
+    relay::{relay, relay_locally, reset},
+    router::{Router, Slot, accept, listen, turn},
 };
 use crate::peer::tunnel::{Request, Tunnel, tune};
 
@@ -193,7 +192,7 @@ impl Target {
         let backends = slot.current().backends(service, port).to_vec();
         if let Some(local) = self.router.connect(&backends).await {
             count(Outcome::Forwarded);
-            return relay(pod, local, pending()).await;
+            return relay_locally(pod, local).await;
         }
         let Ok(Some((host, tunnel))) = Box::pin(timeout(CONNECT_TIMEOUT, self.call_any())).await
         else {
@@ -220,11 +219,10 @@ impl Target {
 
     /// Calls the hosts in turn. A slow host keeps its chance while the next host is called.
     async fn call_any(&self) -> Option<(MemberName, Box<Tunnel>)> {
+        let _call = self.slot.calls.acquire().await.ok()?;
         let identity = self.router.identity.borrow().clone()?;
         let table = self.slot.current();
-        let targets = table
-            .view
-            .targets(&self.request.service, self.router.turn());
+        let targets = table.view.targets(&self.request.service, turn());
         let (mut targets, mut calls) = (targets.into_iter(), FuturesUnordered::new());
         loop {
             if let Some((host, gateway)) = targets.next() {

@@ -1,15 +1,6 @@
 //! The state that all connections of a gateway share: its key, the tenants' tables and the limits.
 
-use std::{
-    collections::BTreeMap,
-    io,
-    net::SocketAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use hanse_core::gateway::{Table, Tenant};
 use parking_lot::Mutex;
@@ -27,6 +18,9 @@ use crate::peer::tunnel::{Identity, tune};
 const MAX_CONNECTIONS: u32 = 8_192;
 const MAX_TENANT_CONNECTIONS: usize = 2_048;
 
+/// The most handshakes that one tenant begins at once: half of the number that a gateway accepts. Further connections wait.
+const MAX_TENANT_CALLS: usize = 256;
+
 /// The time for a pod to accept a connection, and the most pods that are tried.
 const BACKEND_TIMEOUT: Duration = Duration::from_secs(1);
 const BACKEND_ATTEMPTS: usize = 3;
@@ -40,13 +34,14 @@ pub(super) struct Router {
     pub(super) tenants: Mutex<BTreeMap<Tenant, Slot>>,
     pub(super) metrics: Metrics,
     connections: Arc<Semaphore>,
-    turns: AtomicUsize,
 }
 
 /// One tenant. Its table's channel closes when the tenant leaves this member.
 #[derive(Clone)]
 pub(super) struct Slot {
     pub(super) table: watch::Receiver<Arc<Table>>,
+    /// Its calls to other gateways that are not answered yet.
+    pub(super) calls: Arc<Semaphore>,
     connections: Arc<Semaphore>,
 }
 
@@ -67,6 +62,7 @@ impl Slot {
     pub(super) fn new(table: watch::Receiver<Arc<Table>>) -> Self {
         Self {
             table,
+            calls: Semaphore::new(MAX_TENANT_CALLS).into(),
             connections: Semaphore::new(MAX_TENANT_CONNECTIONS).into(),
         }
     }
@@ -88,7 +84,6 @@ impl Router {
             tenants: Mutex::default(),
             metrics: Metrics::register(registry)?,
             connections: Semaphore::new(MAX_CONNECTIONS as usize).into(),
-            turns: AtomicUsize::new(0),
         })
     }
 
@@ -108,14 +103,9 @@ impl Router {
         let _all = self.connections.acquire_many(MAX_CONNECTIONS).await;
     }
 
-    /// The next number of the round robin.
-    pub(super) fn turn(&self) -> usize {
-        self.turns.fetch_add(1, Ordering::Relaxed)
-    }
-
     /// A connection to one of `backends`.
     pub(super) async fn connect(&self, backends: &[SocketAddr]) -> Option<TcpStream> {
-        let first = self.turn().checked_rem(backends.len())?;
+        let first = turn().checked_rem(backends.len())?;
         let rotated = backends[first..].iter().chain(&backends[..first]);
         for backend in rotated.take(BACKEND_ATTEMPTS) {
             if let Ok(Ok(socket)) = timeout(BACKEND_TIMEOUT, TcpStream::connect(backend)).await
@@ -126,6 +116,11 @@ impl Router {
         }
         None
     }
+}
+
+/// A random start for trying hosts or pods in turn. A counter that all Services share could lock onto one of them.
+pub(super) fn turn() -> usize {
+    rand::random::<u32>() as usize
 }
 
 /// Listens with a backlog for a pool of connections that opens at once.

@@ -151,7 +151,7 @@ async fn a_host_without_a_pod_is_skipped_and_a_rotated_key_is_recognized() {
     empty.apply(empty.table(&[&caller], &[], None));
     host.apply(host.table(&[&caller], &[], Some(backend(2).await)));
     caller.apply(caller.table(&[&empty, &host], &[&empty, &host], None));
-    for _ in 0..4 {
+    for _ in 0..16 {
         assert_eq!(greeting(&caller).await.unwrap().0, 2);
     }
 }
@@ -175,4 +175,17 @@ async fn connections_to_the_former_host_of_a_single_are_reset() {
         socket.read_u8().await.unwrap_err().kind(),
         ErrorKind::ConnectionReset
     );
+}
+
+#[tokio::test]
+async fn two_hosts_share_the_connections() {
+    let (mut caller, first) = pair().await;
+    let mut second = Node::start(3, &[3; 32]);
+    second.apply(second.table(&[&caller], &[], Some(backend(3).await)));
+    caller.apply(caller.table(&[&first, &second], &[&first, &second], None));
+    let mut names = std::collections::BTreeSet::new();
+    for _ in 0..40 {
+        names.insert(greeting(&caller).await.unwrap().0);
+    }
+    assert_eq!(names, [2, 3].into());
 }

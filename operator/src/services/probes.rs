@@ -8,6 +8,7 @@ use hanse_core::{
     id::{MemberName, WorkloadKey},
 };
 use tokio::time::{sleep, timeout};
+use tracing::warn;
 
 use super::watches::Watches;
 use crate::{
@@ -86,11 +87,13 @@ async fn probe(
         port: None,
     };
     let error = match timeout(PROBE_TIMEOUT, identity.call(gateway, &request)).await {
-        Ok(result) => result.err()?.to_string(),
-        Err(_) => "no answer".to_owned(),
+        Ok(result) => result.err()?,
+        Err(elapsed) => elapsed.into(),
     };
     let address = gateway.address.as_deref().unwrap_or_default();
+    // Not in the report: a guest could publish private addresses of this cluster, and read their errors.
+    warn!(%host, address, %tenant, %error, "a gateway cannot be called");
     Some(format!(
-        "the gateway of {host} at {address} fails ({error}); check its chart value `gateway.address` and the firewalls"
+        "the gateway of {host} at {address} cannot be called; check its chart value `gateway.address` and the firewalls"
     ))
 }

@@ -1,10 +1,10 @@
 //! Gives the gateway its key, and tells the ledger while the gateway is ready.
 
-use std::{fmt::Debug, net::Ipv6Addr, time::Duration};
+use std::{fmt::Debug, net::Ipv6Addr, sync::Arc, time::Duration};
 
 use hanse_core::{
-    command::Command, gateway::Gateway, level::Level, state::Outcome, traffic::external_addresses,
-    workload::GATEWAY_LABEL,
+    command::Command, gateway::Gateway, level::Level, slice::Slice, state::Outcome,
+    traffic::external_addresses, workload::GATEWAY_LABEL,
 };
 use hanse_crds::names;
 use k8s_openapi::{
@@ -116,41 +116,50 @@ async fn publish(cluster: &Cluster, uplink: &Uplink, gateway: Option<Gateway>) {
     }
 }
 
-/// If the ledger still has a gateway of this member: deletes its objects, and withdraws it.
+/// For a member without a gateway: withdraws an earlier gateway, and deletes its objects.
 pub(super) async fn retire(cluster: &Cluster, uplink: &Uplink) {
-    let mut slices = uplink.slice();
-    loop {
-        let is_published = slices.wait_for(|slice| {
+    let deleting = async {
+        let mut failures = Failures::default();
+        loop {
+            let result = delete_objects(cluster).await;
+            if let Some(error) = failures.first(&result) {
+                warn!(%error, "cannot delete the objects of a former gateway, trying again");
+            }
+            if result.is_ok() {
+                return;
+            }
+            sleep(TRY_AGAIN).await;
+        }
+    };
+    let withdrawing = async {
+        let is_published = |slice: &Option<Arc<Slice>>| {
             let own = slice
                 .as_ref()
                 .and_then(|it| it.members.get(&cluster.member));
             own.is_some_and(|it| it.gateway.is_some())
-        });
-        if is_published.await.is_err() {
-            return;
-        }
-        let deleted = async {
-            delete_all::<EndpointSlice>(
-                cluster,
-                Api::all(cluster.client.clone()),
-                &slice_selector(),
-            )
-            .await?;
-            delete_all::<Service>(
-                cluster,
-                Api::all(cluster.client.clone()),
-                names::STAND_IN_LABEL,
-            )
-            .await?;
-            let tables = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-            delete_all::<ConfigMap>(cluster, tables, GATEWAY_LABEL).await
         };
-        if let Err(error) = deleted.await {
-            warn!(%error, "cannot delete the objects of the former gateway");
+        while uplink.slice().wait_for(is_published).await.is_ok() {
+            publish(cluster, uplink, None).await;
+            sleep(TRY_AGAIN).await;
         }
-        publish(cluster, uplink, None).await;
-        sleep(TRY_AGAIN).await;
+    };
+    tokio::join!(deleting, withdrawing);
+}
+
+/// The tables go last: a member without tables has no other objects either.
+async fn delete_objects(cluster: &Cluster) -> Result<(), CallError> {
+    let client = || cluster.client.clone();
+    let tables = Api::<ConfigMap>::namespaced(client(), &cluster.namespace);
+    if bounded(tables.list(&ListParams::default().labels(GATEWAY_LABEL)))
+        .await?
+        .items
+        .is_empty()
+    {
+        return Ok(());
     }
+    delete_all::<EndpointSlice>(cluster, Api::all(client()), &slice_selector()).await?;
+    delete_all::<Service>(cluster, Api::all(client()), names::STAND_IN_LABEL).await?;
+    delete_all(cluster, tables, GATEWAY_LABEL).await
 }
 
 async fn delete_all<K>(cluster: &Cluster, api: Api<K>, selector: &str) -> Result<(), CallError>

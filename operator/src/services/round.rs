@@ -27,6 +27,7 @@ use kube::{
 use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
@@ -51,6 +52,9 @@ const ROUNDS: usize = 8;
 
 /// Changes of objects within this time cause one round.
 const PACE: Duration = Duration::from_millis(20);
+
+/// The pause after a round, for each port of its namespace: a round reads all objects there, and must not crowd out other tasks.
+const REST_PER_PORT: Duration = Duration::from_millis(1);
 
 /// No object has this version, so that a server-side apply with it can only create.
 const CREATE_ONLY: &str = "1";
@@ -88,13 +92,13 @@ impl<'a> Rounds<'a> {
     pub(super) async fn run(&self, stop: &CancellationToken) {
         self.watches.completed().await;
         for namespace in self.watches.served_namespaces() {
-            for port in self
-                .watches
-                .stored_table(&namespace)
-                .iter()
-                .flat_map(Table::listen_ports)
-            {
-                self.ports.lock().claim(&namespace, port);
+            let Some(table) = self.watches.stored_table(&namespace) else {
+                continue;
+            };
+            for port in table.listen_ports() {
+                self.ports
+                    .lock()
+                    .claim(&table.view.tenant.owner, &namespace, port);
             }
         }
         let round = |namespace: String| async move {
@@ -140,7 +144,10 @@ impl<'a> Rounds<'a> {
             return Ok(());
         }
         let stored = self.watches.stored_table(namespace);
-        let view = match self.views.get(namespace) {
+        let view = match self
+            .views
+            .get(namespace, stored.as_ref().map(|it| &it.view.tenant))
+        {
             Known::Certified(view) => Some(*view),
             Known::Pending => stored.as_ref().map(|it| it.view.clone()),
             Known::Unused => None,
@@ -154,8 +161,14 @@ impl<'a> Rounds<'a> {
             self.check_namespace(namespace, &view).await?;
         }
         let table = self.table(namespace, view, stored.as_ref());
-        if stored.as_ref() != Some(&table) {
-            self.store(namespace, &table).await?;
+        if stored.as_ref() != Some(&table)
+            && let Err(error) = self.store(namespace, &table).await
+        {
+            // The addresses in an outdated table may pass to the pods of other tenants.
+            if matches!(error, CallError::Refused { .. }) {
+                self.clear(namespace).await?;
+            }
+            return Err(error);
         }
         let used: BTreeSet<_> = table.listen_ports().collect();
         self.ports
@@ -169,6 +182,12 @@ impl<'a> Rounds<'a> {
                 .filter(|_| table.needs_gateway(name));
             result = result.and(self.connect(namespace, name, service, slice).await);
         }
+        let services = table.view.services.values();
+        if services.map(|it| it.shape.ports.len()).sum::<usize>() > used.len() {
+            let message = "the gateway has no port left for this owner".to_owned();
+            result = Err(CallError::Refused { code: 403, message });
+        }
+        sleep(REST_PER_PORT * u32::try_from(used.len()).unwrap_or(0)).await;
         result
     }
 
@@ -188,7 +207,7 @@ impl<'a> Rounds<'a> {
     }
 
     fn table(&self, namespace: &str, view: View, stored: Option<&Table>) -> Table {
-        let callers = self.watches.addresses_in(namespace);
+        let (owner, callers) = (&view.tenant.owner, self.watches.addresses_in(namespace));
         let slices = self.watches.slices.in_namespace(namespace);
         let mut by_service: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for slice in &slices {
@@ -206,13 +225,8 @@ impl<'a> Rounds<'a> {
                 let last =
                     stored.and_then(|it| Some(it.forwards.get(name)?.get(&port.name)?.listen));
                 let mut ports = self.ports.lock();
-                let last = last.filter(|it| ports.claim(namespace, *it));
-                let Some(listen) = last.or_else(|| ports.allocate(namespace)) else {
-                    warn!(
-                        namespace,
-                        service = name,
-                        "all ports of the gateway are taken"
-                    );
+                let last = last.filter(|it| ports.claim(owner, namespace, *it));
+                let Some(listen) = last.or_else(|| ports.allocate(owner, namespace)) else {
                     continue;
                 };
                 let backends = objects::backends(slices.map_or(&[], |it| it), &port.name, &callers);

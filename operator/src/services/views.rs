@@ -6,27 +6,30 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join_all;
+use futures::{FutureExt as _, future::join_all};
 use hanse_core::{
-    gateway::{Export, Peers, Tenant, View},
+    gateway::{Export, Peer, Peers, Tenant, View},
     grant::Grant,
-    id::WorkloadKey,
+    id::{MemberName, WorkloadKey},
     per_host::changed_keys,
     slice::Slice,
     statement::Statement,
 };
 use imbl::OrdMap;
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::{
     cluster::{Cluster, agenda::Agenda},
     observe::Terms,
-    uplink::Uplink,
+    uplink::{Uncertified, Uplink},
 };
 
 /// The pause before statements without a certificate are sent again.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
+
+/// How long a former host stays admitted, so that its pods can finish their requests: a usual TTL and grace period.
+const DEPARTURE: Duration = Duration::from_mins(1);
 
 /// The facts for one namespace of this cluster.
 pub(super) enum Known {
@@ -52,6 +55,8 @@ struct Rows {
     tenants: BTreeMap<String, Tenant>,
     exports: OrdMap<WorkloadKey, Arc<Export>>,
     peers: BTreeMap<Tenant, Peers>,
+    /// Former hosts, and until when they stay admitted.
+    departed: BTreeMap<(Tenant, MemberName), (Peer, Instant)>,
 }
 
 impl<'a> Views<'a> {
@@ -78,52 +83,75 @@ impl<'a> Views<'a> {
         self.rows.lock().tenants.contains_key(namespace)
     }
 
-    pub(super) fn get(&self, namespace: &str) -> Known {
+    /// `stored` is the tenant in the table that the namespace has.
+    pub(super) fn get(&self, namespace: &str, stored: Option<&Tenant>) -> Known {
+        if self.uplink.standing().borrow().revoked {
+            return Known::Unused;
+        }
         let rows = self.rows.lock();
         // A member whose lease is lost, or whose gateway restarts, gets no rows, and its pods still need their Services.
-        let takes_part = |slice: &&Arc<Slice>| {
-            let own = slice.members.get(&self.cluster.member);
-            own.is_some_and(|it| it.lease.is_held() && it.gateway.is_some())
-        };
-        let Some(slice) = rows.told.as_ref().filter(takes_part) else {
+        let Some(slice) = rows
+            .told
+            .as_ref()
+            .filter(|it| takes_part(it, &self.cluster.member))
+        else {
             return Known::Pending;
         };
         let Some(tenant) = rows.tenants.get(namespace) else {
-            return Known::Unused;
+            // So do pods that are being removed.
+            let is_leaving =
+                stored.is_some_and(|tenant| tenant.rows(&slice.removals).next().is_some());
+            return if is_leaving {
+                Known::Pending
+            } else {
+                Known::Unused
+            };
         };
         let exports: Option<Vec<_>> = tenant
             .rows(&slice.exports)
             .map(|(key, _)| Some((key, rows.exports.get(key)?.as_ref())))
             .collect();
-        match rows.peers.get(tenant).zip(exports) {
-            Some((peers, exports)) => {
-                let view = View::new(&self.cluster.member, tenant.clone(), peers.clone(), exports);
-                Known::Certified(Box::new(view))
-            }
-            None => Known::Pending,
-        }
+        let Some((peers, exports)) = rows.peers.get(tenant).zip(exports) else {
+            return Known::Pending;
+        };
+        let departed = rows.departed.iter().filter(|((of, _), _)| of == tenant);
+        let mut all: Peers = departed
+            .map(|((_, member), (peer, _))| (member.clone(), peer.clone()))
+            .collect();
+        all.extend(peers.clone());
+        Known::Certified(View::new(&self.cluster.member, tenant.clone(), all, exports).into())
     }
 
     /// Marks each namespace whose view changes. Ends only with the uplink.
     pub(super) async fn follow(&self, agenda: &Agenda<String>) {
         let (mut slices, mut grants) = (self.uplink.slice(), self.terms.grants.clone());
+        let (mut standing, mut was_revoked) = (self.uplink.standing(), false);
         let mut due = Due::default();
         loop {
             let granted = grants.borrow_and_update().clone();
             let slice = slices.borrow_and_update().clone();
             if let Some((slice, granted)) = slice.zip(granted) {
                 self.take(&slice, &granted, &mut due, agenda);
-                let changed = self.certify(&slice, &mut due).await;
+                let mut changed = self.certify(&slice, &mut due).await;
+                changed.extend(self.expire_departed(&slice));
                 agenda.mark_all(
                     changed
                         .iter()
                         .filter_map(|it| self.namespace_of(it, &granted)),
                 );
             }
+            let is_settled = due.exports.is_empty()
+                && due.peers.is_empty()
+                && self.rows.lock().departed.is_empty();
             tokio::select! {
+                true = standing.wait_for(move |it| it.revoked != was_revoked).map(|it| it.is_ok()) => {
+                    was_revoked = self.uplink.standing().borrow().revoked;
+                    due.namespaces = true;
+                    agenda.mark(ALL.to_owned());
+                }
                 changed = slices.changed() => if changed.is_err() { return },
                 Ok(()) = grants.changed() => due.namespaces = true,
-                () = sleep(ASK_AGAIN), if !(due.exports.is_empty() && due.peers.is_empty()) => {}
+                () = sleep(ASK_AGAIN), if !is_settled => {}
             }
         }
     }
@@ -142,10 +170,7 @@ impl<'a> Views<'a> {
             due.namespaces |= peers.contains_key(tenant) != slice.peers.contains_key(tenant);
             due.peers.insert(tenant.clone());
         }
-        let own = |slice: &Slice| {
-            let row = slice.members.get(&self.cluster.member);
-            row.map(|it| (it.lease.is_held(), it.gateway.is_some()))
-        };
+        let own = |slice: &Slice| takes_part(slice, &self.cluster.member);
         due.namespaces |= before.as_deref().map(own) != Some(own(slice));
         // Whether a stand-in is needed depends on the placements here.
         let moved = before.iter().flat_map(|it| slice.changed_here(it));
@@ -198,32 +223,81 @@ impl<'a> Views<'a> {
         is_certified
     }
 
-    /// A peer that left goes at once. A new or changed peer counts only with a certificate.
+    /// A new or changed peer counts only with a certificate. Returns whether all have it.
     async fn certify_peers(&self, slice: &Slice, tenant: &Tenant) -> bool {
         let Some(told) = slice.peers.get(tenant) else {
             self.rows.lock().peers.remove(tenant);
             return true;
         };
         let known = self.rows.lock().peers.get(tenant).cloned();
-        let (mut believed, mut is_complete) = (Peers::new(), true);
-        for (member, peer) in told.iter() {
-            let last = known.as_ref().and_then(|it| it.get(member));
-            let statement = Statement::Gateway {
-                tenant: tenant.clone(),
-                member: member.clone(),
-                gateway: peer.gateway.clone(),
+        let last = |member: &MemberName| known.as_ref()?.get(member);
+        let checks = told.iter().map(|(member, peer)| {
+            let is_known = last(member).is_some_and(|it| it.gateway == peer.gateway);
+            self.certify_peer(tenant, member, peer, is_known)
+        });
+        let results = join_all(checks.collect::<Vec<_>>()).await;
+        let mut believed = Peers::new();
+        for ((member, peer), result) in told.iter().zip(&results) {
+            let peer = if result.is_ok() {
+                Some(peer)
+            } else {
+                last(member)
             };
-            let is_believed = last.is_some_and(|it| it.gateway == peer.gateway)
-                || is_complete && self.uplink.certify(statement).await.is_ok();
-            is_complete &= is_believed;
-            let peer = if is_believed { Some(peer) } else { last };
             believed.extend(peer.map(|it| (member.clone(), it.clone())));
         }
-        if is_complete || known.is_some() {
-            self.rows.lock().peers.insert(tenant.clone(), believed);
+        let mut rows = self.rows.lock();
+        for (member, peer) in known
+            .iter()
+            .flatten()
+            .filter(|(it, _)| !told.contains_key(*it))
+        {
+            let key = (tenant.clone(), member.clone());
+            rows.departed
+                .insert(key, (peer.clone(), Instant::now() + DEPARTURE));
         }
-        is_complete
+        if known.is_some() || !results.contains(&Err(Uncertified::Unanswered)) {
+            rows.peers.insert(tenant.clone(), believed);
+        }
+        results.iter().all(Result::is_ok)
     }
+
+    async fn certify_peer(
+        &self,
+        tenant: &Tenant,
+        member: &MemberName,
+        peer: &Peer,
+        is_known: bool,
+    ) -> Result<(), Uncertified> {
+        if is_known {
+            return Ok(());
+        }
+        let statement = Statement::Gateway {
+            tenant: tenant.clone(),
+            member: member.clone(),
+            gateway: peer.gateway.clone(),
+        };
+        self.uplink.certify(statement).await
+    }
+
+    /// Drops the former hosts whose time is up, or that have lost their lease or their gateway. Returns their tenants.
+    fn expire_departed(&self, slice: &Slice) -> BTreeSet<Tenant> {
+        let mut tenants = BTreeSet::new();
+        self.rows
+            .lock()
+            .departed
+            .retain(|(tenant, member), (_, until)| {
+                let stays = *until > Instant::now() && takes_part(slice, member);
+                tenants.extend((!stays).then(|| tenant.clone()));
+                stays
+            });
+        tenants
+    }
+}
+
+/// Whether `member` can be in the leader's rows.
+fn takes_part(slice: &Slice, member: &MemberName) -> bool {
+    let row = slice.members.get(member);
+    row.is_some_and(|it| it.lease.is_held() && it.gateway.is_some())
 }
 
 /// On an agenda of namespaces: all namespaces that have objects of the gateway. No namespace has this name.

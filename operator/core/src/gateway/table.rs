@@ -150,11 +150,11 @@ pub struct Table {
 }
 
 impl Table {
-    /// The local pods behind a port. A host that a `Single` has left has none, even while its pod ends.
+    /// The local pods behind a port. A member in which the Service is not placed has none, whichever pods its selector matches.
     #[must_use]
     pub fn backends(&self, service: &str, port: &str) -> &[SocketAddr] {
         let shared = self.view.services.get(service);
-        let may_serve = shared.is_some_and(|it| !it.is_single || it.is_here);
+        let may_serve = shared.is_some_and(|it| it.is_here);
         let forward = self.forwards.get(service).and_then(|it| it.get(port));
         forward.filter(|_| may_serve).map_or(&[], |it| &it.backends)
     }

@@ -68,12 +68,11 @@ impl Tenant {
         }
     }
 
-    /// Whether `member` is an allowed host of any of its workloads.
+    /// Whether `member` is an allowed host or standby of any of its workloads. A pending removal does not count: any member can get one,
+    /// and keep it.
     pub(crate) fn is_hosted_by(&self, member: &MemberName, state: &State) -> bool {
-        let placed = state.placements.at(member).chain(state.prepared.at(member));
-        placed
-            .chain(state.removals.at(member))
-            .any(|key| self.has(key) && state.is_allowed_host(key, member))
+        let mut placed = state.placements.at(member).chain(state.prepared.at(member));
+        placed.any(|key| self.has(key) && state.is_allowed_host(key, member))
     }
 }
 

@@ -22,20 +22,19 @@ fn an_address_needs_a_host_and_a_port() {
 }
 
 #[test]
-fn a_port_has_one_namespace_and_is_reused_last() {
+fn a_port_has_one_namespace_is_reused_last_and_no_owner_takes_all() {
+    let [acme, beta] = ["acme", "beta"].map(|it| it.parse().unwrap());
     let mut ports = ListenPorts::default();
-    assert!(ports.claim("shop", 20_001));
-    assert!(!ports.claim("bank", 20_001) && !ports.claim("bank", 7_445));
+    assert!(ports.claim(&acme, "shop", 20_001));
+    assert!(!ports.claim(&beta, "bank", 20_001) && !ports.claim(&beta, "bank", 7_445));
     assert_eq!(
-        [(); 2].map(|()| ports.allocate("bank")),
+        [(); 2].map(|()| ports.allocate(&beta, "bank")),
         [Some(20_000), Some(20_002)]
     );
     ports.release("bank", |port| port == 20_002);
-    let rest: Vec<_> = std::iter::from_fn(|| ports.allocate("shop")).collect();
-    assert_eq!(
-        (rest.len(), rest[0], rest.last()),
-        (9_998, 20_003, Some(&20_000))
-    );
+    let rest: Vec<_> = std::iter::from_fn(|| ports.allocate(&acme, "shop")).collect();
+    assert_eq!((rest.len(), rest[0]), (3_999, 20_003));
+    assert_eq!(ports.allocate(&beta, "bank"), Some(24_002));
 }
 
 #[test]

@@ -81,7 +81,7 @@ impl GatewayRows {
             };
             if has_gateway || had_gateway.is_some() {
                 let placed = state.placements.at(name).chain(state.prepared.at(name));
-                tenants.extend(placed.chain(state.removals.at(name)).map(Tenant::of));
+                tenants.extend(placed.map(Tenant::of));
             }
         }
         tenants
@@ -94,7 +94,9 @@ impl GatewayRows {
             let workloads = hosts.get(host).map(|it| it.without(key));
             set(&mut hosts, host, workloads.filter(|it| !it.is_empty()));
         }
-        for host in now.hosts_of(key).filter(|it| now.is_allowed_host(key, it)) {
+        let placed = now.placements.of(key).map(|(host, _)| host);
+        let placed = placed.chain(now.prepared.of(key).map(|(host, _)| host));
+        for host in placed.filter(|it| now.is_allowed_host(key, it)) {
             hosts.entry(host.clone()).or_default().insert(key.clone());
         }
         if !hosts.is_empty() {

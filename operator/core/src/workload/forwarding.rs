@@ -14,6 +14,9 @@ pub const GATEWAY_LABEL: &str = "hanse.dev/gateway";
 /// The most ports of a forwarded Service. Each takes a port of the gateway pods.
 const MAX_PORTS: usize = 16;
 
+/// The most bytes of a forwarded Service's selector and ports, as JSON. A table must fit a `ConfigMap`.
+const MAX_SHAPE_BYTES: usize = 2_048;
+
 /// The part of a Service that a member needs to stand in for it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -95,10 +98,11 @@ fn shape_of(service: &Manifest) -> Option<ServiceShape> {
     let ports = spec["ports"]
         .as_array()
         .filter(|it| (1..=MAX_PORTS).contains(&it.len()))?;
-    Some(ServiceShape {
+    let shape = ServiceShape {
         selector: spec["selector"].clone(),
         ports: ports.iter().map(port_of).collect::<Option<_>>()?,
-    })
+    };
+    (serde_json::to_vec(&shape).ok()?.len() <= MAX_SHAPE_BYTES).then_some(shape)
 }
 
 fn port_of(port: &Json) -> Option<ServicePort> {
@@ -200,6 +204,7 @@ mod tests {
             json!({"spec": {"clusterIP": "None"}}),
             json!({"spec": {"ports": [{"port": 53}, {"port": 53, "protocol": "UDP"}]}}),
             json!({"spec": {"selector": {"app": "other"}}}),
+            json!({"spec": {"ports": [{"port": 80, "targetPort": "x".repeat(MAX_SHAPE_BYTES)}]}}),
             json!({"spec": {"internalTrafficPolicy": "Local"}}),
             json!({"metadata": {"annotations": {ENDPOINTS_ANNOTATION: "Local"}}}),
             json!({"metadata": {"annotations": {ENDPOINTS_ANNOTATION: "Anywhere"}}}),

@@ -233,6 +233,21 @@ fn a_gateway_learns_only_the_tenants_that_its_member_hosts() {
         ["acme-1"]
     );
 
+    let vault = "acme/bank/vault".parse().unwrap();
+    federation.state.removals.insert(
+        vault,
+        NAMES[1].parse().unwrap(),
+        crate::state::Removal {
+            epoch: Epoch(1),
+            born: Generation(1),
+            keep: crate::state::Keep::Volumes,
+            stops: false,
+            deleted: false,
+            idle: false,
+            moves: false,
+        },
+    );
+    assert_eq!(slices_of(&mut federation, &mut followed)[1].peers.len(), 1);
     let stranger = Statement::Gateway {
         tenant: "acme/bank".parse().unwrap(),
         member: NAMES[1].parse().unwrap(),
