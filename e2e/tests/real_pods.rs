@@ -28,7 +28,7 @@ const MEMBERS: [&str; 3] = ["lubeck", "bergen", "riga"];
 const HOME: &str = "bergen";
 
 /// The workloads of `singles.yaml`.
-const SINGLES: [&str; 2] = ["fenced", "plain"];
+const SINGLES: [&str; 3] = ["quick", "fenced", "plain"];
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and containerd: `.ci/run pods` runs it"]
@@ -49,7 +49,7 @@ async fn an_application_survives_upgrades_and_the_loss_of_a_cluster() -> Result<
     frozen_operators_are_replaced_before_a_second_copy_starts(&fleet, &ticks).await?;
     the_leaders_cluster_loses_power_and_comes_back(&mut fleet, &ticks).await?;
     a_fence_holds_without_any_operator(&fleet, &ticks).await?;
-    assert_eq!(ticks.overlap("fenced"), None);
+    assert_eq!(["quick", "fenced"].map(|it| ticks.overlap(it)), [None; 2]);
     fleet.end().await
 }
 
@@ -168,7 +168,7 @@ async fn the_leaders_cluster_loses_power_and_comes_back(
     }
 
     fleet.power_on(&leader).await?;
-    fleet.machine(&leader)?.shell("kubectl wait pod --all-namespaces --selector 'app in (plain, fenced)' --for=delete --timeout=3m").await?;
+    fleet.machine(&leader)?.shell("kubectl wait pod --all-namespaces --selector 'app in (plain, fenced, quick)' --for=delete --timeout=3m").await?;
     eprintln!(
         "cold restart: two unfenced copies ran for {:.1?}",
         ticks.overlap("plain").unwrap_or_default()
@@ -225,7 +225,7 @@ async fn await_web(fleet: &RealFleet, members: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Moves both Singles to a member, and then lets them run anywhere.
+/// Moves all Singles to a member, and then lets them run anywhere.
 async fn move_singles(fleet: &RealFleet, ticks: &Ticks, member: &str) -> Result<()> {
     for require in [
         json!({"matchLabels": {"hanse.dev/member": member}}),
@@ -235,7 +235,7 @@ async fn move_singles(fleet: &RealFleet, ticks: &Ticks, member: &str) -> Result<
         fleet
             .machine(HOME)?
             .shell(&format!(
-                "kubectl patch fwl fenced plain --type=merge --patch '{patch}'"
+                "kubectl patch fwl quick fenced plain --type=merge --patch '{patch}'"
             ))
             .await?;
         for single in SINGLES {

@@ -12,7 +12,7 @@ use futures::{
     stream::FuturesUnordered,
 };
 use hanse_core::{
-    fence::{Duty, Fence, Pass, Question},
+    fence::{Duty, FIRST_ANSWER_WITHIN, Fence, Pass, Question},
     id::PublicKey,
 };
 use parking_lot::Mutex;
@@ -40,10 +40,6 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// How long one operator may take to answer, and DNS.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
-
-/// How long the pod may run before the first answer. Its processes run already only if this container was started again. It is part of
-/// the time that a host has for the calls that stop a `Single`.
-const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
 /// The process from which those of the kernel descend. Whoever sees it sees the processes of the whole machine.
 const KERNEL: &str = "kthreadd";

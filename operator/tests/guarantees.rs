@@ -17,7 +17,8 @@ use std::{
 use hanse_core::{
     active::{renew_every, valid_for},
     election::{ACKNOWLEDGES_FOR, HEARTBEAT, LEADER_LEASE, LONGEST_ROUND_TRIP, MOST_PATIENCE},
-    lease::{CLOCK_RATE_TOLERANCE_PER_MILLE, STOP_CALLS, fence_after_loss},
+    fence::FIRST_ANSWER_WITHIN,
+    lease::{CLOCK_RATE_TOLERANCE_PER_MILLE, STOP_CALLS, fence_after_loss, hard_stop_after_loss},
     suspicion::suspect_after,
     timings::Timings,
 };
@@ -76,6 +77,10 @@ impl Constants {
                 "time for the calls that stop a `Single`",
                 seconds(STOP_CALLS),
             ),
+            (
+                "a restarted fence lets its pod run for",
+                seconds(FIRST_ANSWER_WITHIN),
+            ),
             ("default grace period of a pod", seconds(DEFAULT_GRACE)),
         ]
         .map(|(what, value)| format!("| {what} | {value} |\n"))
@@ -83,7 +88,7 @@ impl Constants {
     }
 
     /// The events after a loss, each with its shortest and longest time.
-    fn derived(&self) -> [Derived; 10] {
+    fn derived(&self) -> [Derived; 12] {
         let (lease, heartbeat) = (self.timings.lease(), self.timings.heartbeat());
         let lost = (lease.saturating_sub(heartbeat), lease + self.look);
         let elected = (LEADER_LEASE.saturating_sub(HEARTBEAT), LEADER_LEASE);
@@ -97,6 +102,8 @@ impl Constants {
         let valid = valid_for(lease);
         let every = renew_every(valid);
         let fenced = |lost: (Duration, Duration)| (lost.0 + fence, lost.1 + fence + self.look);
+        let hard = hard_stop_after_loss(lease);
+        let killed = |lost: (Duration, Duration)| (lost.0 + hard, lost.1 + hard + self.look);
         [
             Derived(
                 "a member that was cut off ends its own lease",
@@ -141,6 +148,16 @@ impl Constants {
             Derived(
                 "a `Single` of a lost leader starts elsewhere",
                 fenced(leader_lost),
+                "the same, after the new leader",
+            ),
+            Derived(
+                "a `Single` with `hardStop` of a lost member starts elsewhere",
+                killed(lost),
+                "(lease + restarted fence) × (1 + ρ) / (1 − ρ) − lease, from when the loss was decided",
+            ),
+            Derived(
+                "a `Single` with `hardStop` of a lost leader starts elsewhere",
+                killed(leader_lost),
                 "the same, after the new leader",
             ),
             Derived(

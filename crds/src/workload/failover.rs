@@ -24,6 +24,9 @@ pub const NEVER: &str = "Never";
     || (duration(self.after) >= duration('1s') && duration(self.after) <= duration('24h'))")
     .message("`after` must be `Never`, or from 1s to 24h")
     .field_path(".after"))]
+#[x_kube(validation = Rule::new("!has(self.hardStop) || !self.hardStop || (has(self.fencing) && self.fencing == 'Sidecar')")
+    .message("`hardStop` needs `fencing: Sidecar`")
+    .field_path(".hardStop"))]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverRules {
     /// How long the part of a member that is lost waits there before it runs elsewhere: `1s` to `24h`, or `Never`. By default it
@@ -62,6 +65,11 @@ pub struct FailoverRules {
     /// that it may run, and lets them start only when one does. The pods then share their process namespace.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fencing: FencedBy,
+    /// With `fencing: Sidecar`: kill the pods at once when their member's lease ends, without SIGTERM or a grace period. The workload then
+    /// starts elsewhere after about 10 s instead of 49 s. Planned moves keep the grace period. Added to a running workload, it shortens
+    /// the wait from its next planned move on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hard_stop: bool,
     /// How many more members have its objects ready and run nothing of it: 0 (default) to 10. What scales has 0 replicas there, a
     /// `CronJob` or `Job` is suspended, and a `DaemonSet` or `Pod` is made when it is needed. These members take over first. They
     /// keep no room free and pull no images before. Not for mode `Duplicated`, which runs everywhere.

@@ -1,4 +1,4 @@
-# Two Singles that print the time and start in riga. The fenced one has containers of two users, of which one ignores SIGTERM.
+# Three Singles that print the time and start in riga. `fenced` has containers of two users. Containers called `stubborn` ignore SIGTERM.
 apiVersion: hanse.dev/v1alpha1
 kind: FederatedWorkload
 metadata: {name: fenced, namespace: default}
@@ -47,4 +47,29 @@ spec:
               - name: polite
                 image: registry.example/pod:1
                 args: [tick]
+                securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+---
+apiVersion: hanse.dev/v1alpha1
+kind: FederatedWorkload
+metadata: {name: quick, namespace: default}
+spec:
+  placement: {mode: Single, require: {matchLabels: {hanse.dev/member: riga}}}
+  failover: {fencing: Sidecar, hardStop: true}
+  manifests:
+    - apiVersion: apps/v1
+      kind: Deployment
+      metadata: {name: quick}
+      spec:
+        strategy: {type: Recreate}
+        selector: {matchLabels: {app: quick}}
+        template:
+          metadata: {labels: {app: quick}}
+          spec:
+            # Longer than its successor waits after a loss.
+            terminationGracePeriodSeconds: 12
+            securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
+            containers:
+              - name: stubborn
+                image: registry.example/pod:1
+                args: [tick, stubborn]
                 securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

@@ -309,6 +309,11 @@ pub enum Command {
         /// Members, each with the epoch of the lease that is meant.
         leases: BTreeSet<(MemberName, Epoch)>,
     },
+    /// The leader: the same for the workloads with `failover.hardStop` only, which stop sooner.
+    FenceHardStops {
+        /// Members, each with the epoch of the lease that is meant.
+        leases: BTreeSet<(MemberName, Epoch)>,
+    },
     /// The leader: what the loss of a member cost, now that all that runs elsewhere instead is ready.
     NoteCost {
         /// The member.
@@ -368,6 +373,7 @@ impl Command {
             | Self::ExpireLeases { .. }
             | Self::RenewLeases { .. }
             | Self::Fence { .. } => (Lane::Leader, Level::FIRST),
+            Self::FenceHardStops { .. } => (Lane::Leader, Level::HARD_STOPS),
             Self::NoteCost { .. } => (Lane::Leader, Level::HISTORY),
             Self::Assign { changes, basis } => {
                 let prepares = changes.iter().any(|row| row.prepared);

@@ -17,6 +17,9 @@ use crate::id::{PrivateKey, PublicKey, Signature, WorkloadKey};
 /// What is signed begins with this, so that no other signature of a member can be taken for a pass.
 const DOMAIN: &[u8] = b"hanse-fence-v1\0";
 
+/// How long a pod may run before its fence's first answer. Its processes run already only if the fence was started again.
+pub const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(3);
+
 /// What a fence asks an operator of its member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {

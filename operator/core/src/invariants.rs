@@ -98,8 +98,7 @@ fn nothing_runs_elsewhere(
     host: &MemberName,
 ) -> Checked {
     let running = state.removals.of(key).find(|(other, owed)| {
-        let lease = state.members.get(*other).map(|member| member.lease);
-        let ended = lease.is_none_or(Lease::is_fenced);
+        let ended = state.has_stopped(key, other);
         let stopped = ended && (owed.stops || owed.born != workload.born);
         *other != host && !owed.idle && !stopped
     });

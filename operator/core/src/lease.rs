@@ -26,6 +26,7 @@ use imbl::OrdMap;
 use crate::{
     active::Role,
     election::ACKNOWLEDGES_FOR,
+    fence::FIRST_ANSWER_WITHIN,
     id::{Epoch, MemberName},
     mutation::{Mutation, is_on},
     per_host::changed_keys,
@@ -70,6 +71,12 @@ pub fn fence_after_loss(lease: Duration, grace: Duration) -> Duration {
     fence_after_revocation(lease, grace).saturating_sub(lease)
 }
 
+/// The same for a workload with a hard stop. Its fence needs no API server, but may have been restarted just before the lease ended.
+#[must_use]
+pub fn hard_stop_after_loss(lease: Duration) -> Duration {
+    on_the_slowest_clock(lease + FIRST_ANSWER_WITHIN).saturating_sub(lease)
+}
+
 /// How long `time` may take on this clock when it is measured on one that is as slow as tolerated, and this one as fast.
 fn on_the_slowest_clock(time: Duration) -> Duration {
     time * (1_000 + CLOCK_RATE_TOLERANCE_PER_MILLE) / (1_000 - CLOCK_RATE_TOLERANCE_PER_MILLE)
@@ -91,6 +98,8 @@ pub struct Lessor {
     awake: Duration,
     /// Members out of reach whose `Single` workloads may still be running, and until when.
     unfenced: BTreeMap<MemberName, (Epoch, Duration)>,
+    /// The same for their workloads with a hard stop.
+    not_hard_stopped: BTreeMap<MemberName, (Epoch, Duration)>,
     /// Members heard from although their lease is lost.
     returned: BTreeSet<(MemberName, Epoch)>,
     /// The members that may be well and have not been heard in this term, and until when that matters.
@@ -189,6 +198,7 @@ impl Lessor {
         if self.unfenced.get(name).is_some_and(is_over) {
             self.unfenced.remove(name);
         }
+        self.sync_hard_stop(now, state, name);
         let Some(lease) = lease else { return };
         let fence_after = match lease {
             Lease::Held { epoch } => {
@@ -211,6 +221,30 @@ impl Lessor {
             let grace = Duration::from_secs(state.longest_grace_in(name).into());
             (lease.epoch(), now + fence_after(self.longest, grace))
         });
+    }
+
+    fn sync_hard_stop(&mut self, now: Duration, state: &State, name: &MemberName) {
+        let known = self.not_hard_stopped.remove(name);
+        let Some(member) = state.members.get(name) else {
+            return;
+        };
+        let epoch = member.lease.epoch();
+        if !is_unfenced(member.lease, epoch)
+            || member.hard_stopped == Some(epoch)
+            || !state.has_hard_stops(name)
+        {
+            return;
+        }
+        // A revoked member's lease may just have been renewed.
+        let running = if member.lease.is_revoked() {
+            self.longest
+        } else {
+            Duration::ZERO
+        };
+        let deadline = known
+            .filter(|(since, _)| *since == epoch)
+            .unwrap_or_else(|| (epoch, now + running + hard_stop_after_loss(self.longest)));
+        self.not_hard_stopped.insert(name.clone(), deadline);
     }
 
     /// A heartbeat of `member`, whose lease in the ledger is `lease`, arrived. Returns the timings to acknowledge it with:
@@ -349,14 +383,24 @@ impl Lessor {
     /// The members of which it is now certain, without their confirmation, that they have stopped their `Single` workloads.
     #[must_use]
     pub fn fence_due(&self, now: Duration) -> BTreeSet<(MemberName, Epoch)> {
-        let over = self
-            .unfenced
-            .iter()
-            .filter(|(_, (_, until))| *until <= now)
-            .take(MAX_DUE);
-        over.map(|(name, (epoch, _))| (name.clone(), *epoch))
-            .collect()
+        overdue(&self.unfenced, now)
     }
+
+    /// The same for their workloads with a hard stop.
+    #[must_use]
+    pub fn hard_stops_due(&self, now: Duration) -> BTreeSet<(MemberName, Epoch)> {
+        overdue(&self.not_hard_stopped, now)
+    }
+}
+
+fn overdue(
+    deadlines: &BTreeMap<MemberName, (Epoch, Duration)>,
+    now: Duration,
+) -> BTreeSet<(MemberName, Epoch)> {
+    let over = deadlines.iter().filter(|(_, (_, until))| *until <= now);
+    over.take(MAX_DUE)
+        .map(|(name, (epoch, _))| (name.clone(), *epoch))
+        .collect()
 }
 
 fn is_unfenced(lease: Lease, since: Epoch) -> bool {

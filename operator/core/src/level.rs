@@ -110,6 +110,9 @@ impl Level {
     /// Workloads have host names, members publish their DNS zones and gateways, and grants may include the gateway.
     pub const TRAFFIC: Self = Self(3);
 
+    /// A fence may kill at the end of the lease, and the successor then waits for less.
+    pub const HARD_STOPS: Self = Self(3);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(3);
 

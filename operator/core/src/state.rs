@@ -37,6 +37,7 @@ mod circles;
 mod decisions;
 mod encoding;
 mod format1;
+mod hard_stops;
 mod history;
 mod member_table;
 mod membership;
@@ -419,6 +420,7 @@ impl State {
                 Ok(())
             }
             Command::Fence { leases } => self.fence(index, &leases),
+            Command::FenceHardStops { leases } => self.fence_hard_stops(&leases),
             Command::Assign { changes, basis } => {
                 let term = signed.term;
                 let author = Author {

@@ -402,6 +402,7 @@ impl WorkloadSpec {
                 Level::CHOICES,
             ),
             (stops, Level::STOPS),
+            (self.failover.hard_stop, Level::HARD_STOPS),
             (!self.traffic.is_empty(), Level::TRAFFIC),
             (
                 self.sealed.is_some() || self.placement.owners.0.is_some(),

@@ -363,6 +363,7 @@ fn failover(rules: &FailoverRules) -> Failover {
             hanse_crds::FencedBy::Operator => FencedBy::Operator,
             hanse_crds::FencedBy::Sidecar => FencedBy::Sidecar,
         },
+        hard_stop: rules.hard_stop,
         standby: u32::try_from(rules.standby).unwrap_or_default(),
     }
 }
@@ -393,6 +394,7 @@ fn written_failover(failover: Failover) -> FailoverRules {
             FencedBy::Operator => hanse_crds::FencedBy::Operator,
             FencedBy::Sidecar => hanse_crds::FencedBy::Sidecar,
         },
+        hard_stop: failover.hard_stop,
         standby: i32::try_from(failover.standby).unwrap_or(i32::MAX),
     }
 }

@@ -168,7 +168,8 @@ fn built_object(
     pause_keda(&mut object, verified, manifest);
     set_part(&mut object, verified, manifest);
     if let Some(fence) = verified.fence() {
-        manifest.add_fence(&mut object, fence.image, &fence.key, verified.key());
+        let grace = verified.spec().grace_seconds();
+        manifest.add_fence_with_grace(&mut object, fence.image, &fence.key, verified.key(), grace);
     }
     if stop == Some(Stop::Suspend) {
         let spec = entry(&mut object, "spec");

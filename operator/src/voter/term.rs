@@ -171,6 +171,13 @@ impl<'a> Term<'a> {
 
     async fn fence(&mut self) -> Result<(), ProposeError> {
         let now = self.leader.state.now();
+        let leases = self
+            .leader
+            .state
+            .lessor(|lessor| lessor.hard_stops_due(now));
+        if !leases.is_empty() {
+            self.propose(Command::FenceHardStops { leases }).await?;
+        }
         let due = self.leader.state.lessor(|lessor| lessor.fence_due(now));
         if due.is_empty() {
             Ok(())

@@ -344,6 +344,7 @@ fn member(number: usize) -> Result<Member> {
         versions: None,
         forbidden_kinds: None,
         gateway: None,
+        hard_stopped: None,
         zones: hanse_core::zone::Zones::default(),
         trust: hanse_core::state::MemberTrust::default(),
         seat: None,

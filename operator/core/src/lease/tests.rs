@@ -36,6 +36,7 @@ fn state(lease: Lease) -> State {
         versions: None,
         forbidden_kinds: None,
         gateway: None,
+        hard_stopped: None,
         zones: crate::zone::Zones::default(),
         trust: crate::state::MemberTrust::default(),
         seat: None,
@@ -308,7 +309,8 @@ struct Story {
     restarts: BTreeSet<u64>,
     /// When which leader begins, and the rate of its clock.
     leaders: BTreeMap<u64, u64>,
-    grace_seconds: u32,
+    /// `None` for a hard stop.
+    grace_seconds: Option<u32>,
 }
 
 fn stories() -> impl Strategy<Value = Story> {
@@ -323,18 +325,26 @@ fn stories() -> impl Strategy<Value = Story> {
     );
     let restarts = prop::collection::btree_set(0_u64..30_000, 0..5);
     let leaders = prop::collection::btree_map(0_u64..40_000, rates(), 0..3);
-    (rates(), rates(), beats, restarts, leaders, 0_u32..60).prop_map(
-        |(host_rate, first, beats, restarts, mut leaders, grace_seconds)| {
-            leaders.insert(0, first);
-            Story {
-                host_rate,
-                beats,
-                restarts,
-                leaders,
-                grace_seconds,
-            }
-        },
+    (
+        rates(),
+        rates(),
+        beats,
+        restarts,
+        leaders,
+        prop::option::of(0_u32..60),
     )
+        .prop_map(
+            |(host_rate, first, beats, restarts, mut leaders, grace_seconds)| {
+                leaders.insert(0, first);
+                Story {
+                    host_rate,
+                    beats,
+                    restarts,
+                    leaders,
+                    grace_seconds,
+                }
+            },
+        )
 }
 
 /// The host's side: its clock, and what its operator knows of its lease.
@@ -364,10 +374,27 @@ impl Host {
     }
 
     /// When its pods have ended at the latest: on a right clock, in milliseconds.
-    fn stopped_at(&self, grace_seconds: u32) -> f64 {
-        let stopped = self.last_end + STOP_CALLS + seconds(grace_seconds.into());
+    fn stopped_at(&self, grace_seconds: Option<u32>) -> f64 {
+        let stopping =
+            grace_seconds.map_or(FIRST_ANSWER_WITHIN, |it| STOP_CALLS + seconds(it.into()));
+        let stopped = self.last_end + stopping;
         stopped.as_secs_f64() * 1_000_000.0 / f64::from(u32::try_from(self.rate).unwrap())
     }
+}
+
+#[test]
+fn a_hard_stop_is_certain_less_than_five_seconds_after_the_loss() {
+    let story = |grace_seconds| Story {
+        host_rate: 1_000,
+        beats: vec![(2_000, Some(0), Some(0))],
+        restarts: BTreeSet::new(),
+        leaders: [(0, 1_000)].into(),
+        grace_seconds,
+    };
+    assert_eq!(
+        [None, Some(30)].map(|grace| play(&story(grace)).0),
+        [11_780, 50_900]
+    );
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -399,14 +426,18 @@ fn events_of(story: &Story) -> BTreeSet<(u64, Event)> {
 }
 
 /// A `Single` workload of which every pod has this grace period, placed in the member.
-fn place_single(state: &mut State, grace_seconds: u32) {
+fn place_single(state: &mut State, grace_seconds: Option<u32>) {
     let key: WorkloadKey = "acme/shop/web".parse().unwrap();
     let manifest = json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"},
         "spec": {"terminationGracePeriodSeconds": grace_seconds},
     });
     let rules = PlacementRules::new(Mode::Single);
-    let spec = WorkloadSpec::new(vec![manifest], rules, &key.namespace).unwrap();
+    let mut spec = WorkloadSpec::new(vec![manifest], rules, &key.namespace).unwrap();
+    if grace_seconds.is_none() {
+        (spec.failover.fencing, spec.failover.hard_stop) =
+            (crate::workload::FencedBy::Sidecar, true);
+    }
     let command = Command::PutWorkload {
         key: key.clone(),
         base: Generation(0),
@@ -486,7 +517,7 @@ fn play(story: &Story) -> (u64, f64) {
             state.members.get_mut(&name()).unwrap().lease = lost;
             lessor.sync(now, &state);
         }
-        if !lessor.fence_due(now).is_empty() {
+        if !(lessor.fence_due(now).is_empty() && lessor.hard_stops_due(now).is_empty()) {
             return (at, host.stopped_at(story.grace_seconds));
         }
     }

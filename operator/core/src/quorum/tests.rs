@@ -44,6 +44,7 @@ fn member(row: &str) -> (String, Member) {
         versions: None,
         forbidden_kinds: None,
         gateway: None,
+        hard_stopped: None,
         zones: crate::zone::Zones::default(),
         trust: crate::state::MemberTrust::default(),
         seat: Some(Seat {

@@ -348,6 +348,7 @@ pub(crate) fn member_row(name: &str, seed: u8) -> Member {
         versions: None,
         forbidden_kinds: None,
         gateway: None,
+        hard_stopped: None,
         zones: crate::zone::Zones::default(),
         trust: crate::state::MemberTrust::default(),
         seat: None,

@@ -104,6 +104,7 @@ impl State {
             | Command::ExpireLeases { .. }
             | Command::RenewLeases { .. }
             | Command::Fence { .. }
+            | Command::FenceHardStops { .. }
             | Command::NoteCost { .. }
             | Command::HandOver { .. }
             | Command::Assign { .. } => {

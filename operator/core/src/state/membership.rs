@@ -243,6 +243,7 @@ impl State {
         let member = Member {
             zones: crate::zone::Zones::default(),
             gateway: None,
+            hard_stopped: None,
             trust: MemberTrust {
                 unendorsed,
                 ..MemberTrust::default()

@@ -119,9 +119,7 @@ impl State {
                     return Some(host);
                 }
                 let idle = self.removals.get(workload, host).is_some_and(|it| it.idle);
-                let lease = self.members.get(host).map(|row| row.lease);
-                let stopped =
-                    lease.is_none_or(super::Lease::is_fenced) || is_on(Mutation::WaitForStop);
+                let stopped = self.has_stopped(workload, host) || is_on(Mutation::WaitForStop);
                 (host != member && !stopped && !idle).then_some(host)
             })
         })
@@ -184,6 +182,7 @@ impl State {
             ..
         }: PlacementChange,
     ) {
+        self.forget_grace_periods(&workload);
         // What is placed again is no longer to be removed: the host keeps its objects and takes the new epoch.
         self.removals.remove(&workload, &member);
         self.prepared.remove(&workload, &member);

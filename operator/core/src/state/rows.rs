@@ -106,6 +106,9 @@ pub struct Member {
     /// Its gateway, while that is ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<Gateway>,
+    /// The lost or revoked lease under which its workloads with `failover.hardStop` are known to have stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hard_stopped: Option<Epoch>,
     /// Its seat in the Raft group, where it offered to vote.
     pub seat: Option<Seat>,
     /// Its right to run what it was given.
@@ -230,7 +233,7 @@ pub struct Workload {
     /// The members that its share left because they refused it, each with what it said; until the next edit.
     pub avoided: BTreeMap<MemberName, String>,
     /// The longest grace period that any specification under this name had, in seconds: a member that was lost may run an
-    /// older one than the last.
+    /// older one than the last. It is 0 for a hard stop only if no other version may still run.
     pub longest_grace: u32,
 }
 

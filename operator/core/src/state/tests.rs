@@ -21,6 +21,7 @@ mod checkpoints;
 mod commands;
 mod editions;
 mod fingerprints;
+mod hard_stops;
 mod history;
 mod hostile;
 mod invariants;

@@ -41,7 +41,7 @@ impl State {
             });
         }
         let existing = self.workloads.get(&key);
-        let longest_grace = existing.map_or(0, |workload| workload.longest_grace);
+        let longest_grace = Workload::grace_after(existing, &spec);
         let removed = existing.is_some_and(|workload| workload.removed);
         if removed && base.0 > 0 {
             return Err(Rejection::BeingRemoved);
@@ -78,7 +78,7 @@ impl State {
             completed,
             failed: failed.unwrap_or_default(),
             proof: shared::command(signed.clone()),
-            longest_grace: longest_grace.max(spec.grace_seconds()),
+            longest_grace,
             spec: shared::spec(spec),
             home,
             generation: Generation(index),

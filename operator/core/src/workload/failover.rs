@@ -44,6 +44,9 @@ pub struct Failover {
     /// Who stops a `Single` copy when its member's lease is over.
     #[serde(skip_serializing_if = "is_default")]
     pub fencing: FencedBy,
+    /// Whether its fence kills the pods at the end of the lease, without a grace period.
+    #[serde(skip_serializing_if = "is_default")]
+    pub hard_stop: bool,
     /// How many more members have its objects ready, and run nothing of it.
     #[serde(skip_serializing_if = "is_default")]
     pub standby: u32,
@@ -79,6 +82,7 @@ impl Default for Failover {
             unhealthy_after_seconds: None,
             failback_after_seconds: None,
             fencing: FencedBy::default(),
+            hard_stop: false,
             standby: 0,
         }
     }
@@ -133,7 +137,9 @@ impl WorkloadSpec {
         after.filter(|_| self.may_surge())
     }
 
-    fn has_claims(&self) -> bool {
+    /// Whether it has or mounts a `PersistentVolumeClaim`.
+    #[must_use]
+    pub fn has_claims(&self) -> bool {
         let claims = |manifest: &Manifest| {
             manifest.group_kind().kind == "PersistentVolumeClaim" || has_claims(manifest.object())
         };

@@ -39,6 +39,12 @@ impl WorkloadSpec {
         self.failover.fencing == FencedBy::Sidecar
     }
 
+    /// Whether these fences kill at the end of the lease.
+    #[must_use]
+    pub fn stops_hard(&self) -> bool {
+        self.has_fences() && self.failover.hard_stop
+    }
+
     /// A promise that cannot be kept is refused.
     pub(super) fn check_fencing(&self) -> Result<(), SpecError> {
         if !self.has_fences() {
@@ -90,6 +96,18 @@ impl Manifest {
         member: &PublicKey,
         workload: &WorkloadKey,
     ) {
+        self.add_fence_with_grace(object, fence, member, workload, u32::MAX);
+    }
+
+    /// The same with a grace period of at most `most_grace` seconds.
+    pub fn add_fence_with_grace(
+        &self,
+        object: &mut Value,
+        fence: &FenceImage,
+        member: &PublicKey,
+        workload: &WorkloadKey,
+        most_grace: u32,
+    ) {
         if self.stop().ok().flatten() == Some(Stop::Nothing) {
             return;
         }
@@ -98,7 +116,7 @@ impl Manifest {
         let Some(pod) = pod.and_then(Value::as_object_mut) else {
             return;
         };
-        let grace = self.grace_seconds();
+        let grace = self.grace_seconds().min(most_grace);
         let environment = [
             ("HANSE_FENCE_ASK", fence.ask.clone()),
             ("HANSE_FENCE_KEY", member.to_string()),

@@ -10,9 +10,12 @@ const FIELD: &str = "terminationGracePeriodSeconds";
 const DEFAULT_SECONDS: u32 = 30;
 
 impl WorkloadSpec {
-    /// The longest grace period of a pod of this workload, in seconds; 0 if it runs none.
+    /// The longest grace period of a pod of this workload at the end of a lease, in seconds; 0 if it runs none.
     #[must_use]
     pub fn grace_seconds(&self) -> u32 {
+        if self.stops_hard() {
+            return 0;
+        }
         let manifests = self.manifests.iter();
         manifests.map(Manifest::grace_seconds).max().unwrap_or(0)
     }

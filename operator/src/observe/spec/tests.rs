@@ -80,6 +80,7 @@ fn a_specification_of_the_ledger_written_and_read_is_unchanged() {
             failback_after_seconds: Some(300),
             surge: SurgeWhen::Never,
             fencing: FencedBy::Sidecar,
+            hard_stop: true,
             standby: 2,
         },
         volumes: Volumes {

@@ -82,6 +82,7 @@ impl World {
                     versions: None,
                     forbidden_kinds: None,
                     gateway: None,
+                    hard_stopped: None,
                     zones: crate::zone::Zones::default(),
                     trust: MemberTrust {
                         supposed: true,

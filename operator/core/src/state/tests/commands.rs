@@ -67,6 +67,7 @@ fn a_founder_enters_with_a_seat_and_without_a_sponsor() {
         forbidden_kinds: None,
         zones: crate::zone::Zones::default(),
         gateway: None,
+        hard_stopped: None,
         trust: MemberTrust::default(),
         seat: Some(Seat {
             node: FOUNDER_NODE,

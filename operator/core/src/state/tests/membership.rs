@@ -75,6 +75,7 @@ fn a_newcomer_enters_with_a_lease_and_no_seat() {
         forbidden_kinds: None,
         zones: crate::zone::Zones::default(),
         gateway: None,
+        hard_stopped: None,
         trust: MemberTrust::default(),
         seat: None,
         lease: Lease::Held { epoch: Epoch(4) },

@@ -1,0 +1,75 @@
+//! `Single` workloads whose fences kill them at the end of the lease. Their successors do not wait for the other workloads of a lost member.
+
+use std::collections::BTreeSet;
+
+use super::{Rejection, State, Workload};
+use crate::{
+    id::{Epoch, MemberName, WorkloadKey},
+    workload::WorkloadSpec,
+};
+
+impl Workload {
+    /// Whether every version that a host may still run has a hard stop.
+    fn stops_hard(&self) -> bool {
+        self.spec.stops_hard() && self.longest_grace == 0
+    }
+
+    /// The `longest_grace` after an edit to `spec`. An earlier version without a hard stop counts even if its pods have no grace period.
+    pub(super) fn grace_after(earlier: Option<&Self>, spec: &WorkloadSpec) -> u32 {
+        let before = earlier.map_or(0, |it| {
+            let gets_hard_stop = spec.stops_hard() && !it.spec.stops_hard();
+            it.longest_grace.max(gets_hard_stop.into())
+        });
+        before.max(spec.grace_seconds())
+    }
+}
+
+impl State {
+    pub(super) fn fence_hard_stops(
+        &mut self,
+        leases: &BTreeSet<(MemberName, Epoch)>,
+    ) -> Result<(), Rejection> {
+        for (name, epoch) in leases {
+            if let Some(member) = self.members.get_mut(name)
+                && !member.lease.is_held()
+                && member.lease.epoch() == *epoch
+            {
+                member.hard_stopped = Some(*epoch);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a `Single` copy of `workload` in `host` has stopped for certain, without the host's confirmation.
+    pub(crate) fn has_stopped(&self, workload: &WorkloadKey, host: &MemberName) -> bool {
+        self.members.get(host).is_none_or(|member| {
+            member.lease.is_fenced()
+                || member.hard_stopped == Some(member.lease.epoch()) && self.stops_hard(workload)
+        })
+    }
+
+    /// Whether `member` has, or has to remove, a workload with a hard stop.
+    pub(crate) fn has_hard_stops(&self, member: &MemberName) -> bool {
+        let mut workloads = self.placements.at(member).chain(self.removals.at(member));
+        workloads.any(|key| self.stops_hard(key))
+    }
+
+    fn stops_hard(&self, workload: &WorkloadKey) -> bool {
+        self.workloads
+            .get(workload)
+            .is_some_and(Workload::stops_hard)
+    }
+
+    /// Forgets the grace periods of earlier versions of a workload with a hard stop, if no host has anything of it that could run.
+    pub(super) fn forget_grace_periods(&mut self, workload: &WorkloadKey) {
+        let may_run =
+            self.placements.has(workload) || self.removals.of(workload).any(|(_, it)| !it.idle);
+        let is_outdated = |row: &Workload| row.spec.stops_hard() && row.longest_grace > 0;
+        if !may_run
+            && self.workloads.get(workload).is_some_and(is_outdated)
+            && let Some(row) = self.workloads.get_mut(workload)
+        {
+            row.longest_grace = 0;
+        }
+    }
+}

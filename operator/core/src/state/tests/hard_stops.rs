@@ -1,0 +1,77 @@
+//! A `Single` with a hard stop starts elsewhere before its host is fenced, and no other `Single` does.
+
+use super::*;
+use crate::workload::FencedBy;
+
+fn hard() -> WorkloadSpec {
+    let mut spec = spec(Mode::Single, 1);
+    (spec.failover.fencing, spec.failover.hard_stop) = (FencedBy::Sidecar, true);
+    spec
+}
+
+impl Ledger {
+    fn fence_hard_stops(&mut self, host: &str) {
+        let leases = self.leases(&[host]);
+        accepted(self.ask(1, &Command::FenceHardStops { leases }));
+    }
+
+    fn may_start_in_one(&self) -> bool {
+        self.state
+            .may_run_elsewhere(&workload(WEB), &member("one"))
+            .is_none()
+    }
+
+    /// Loses `host`, and returns whether the successor may start once the hard stops there are certain.
+    fn fails_over_early(&mut self, host: &str) -> bool {
+        self.expire(&[host]);
+        self.take_away(&[host]);
+        assert!(!self.may_start_in_one());
+        self.fence_hard_stops(host);
+        self.may_start_in_one()
+    }
+}
+
+#[test]
+fn only_a_workload_whose_every_version_stops_hard_starts_early() {
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": {"terminationGracePeriodSeconds": 0}});
+    let rules = PlacementRules::new(Mode::Single);
+    let no_grace = WorkloadSpec::new(vec![pod], rules, &"shop".parse().unwrap()).unwrap();
+    for (first, second, is_early) in [
+        (hard(), hard(), true),
+        (spec(Mode::Single, 1), hard(), false),
+        (no_grace.clone(), hard(), false),
+        (hard(), no_grace, false),
+    ] {
+        let mut ledger = Ledger::of_the_newest_level();
+        ledger.put(first);
+        ledger.place(&["two"]);
+        ledger.put(second);
+        assert_eq!(ledger.fails_over_early("two"), is_early);
+    }
+}
+
+#[test]
+fn a_hard_stop_that_was_added_counts_after_a_confirmed_move() {
+    let mut ledger = Ledger::of_the_newest_level();
+    ledger.put(spec(Mode::Single, 1));
+    ledger.place(&["two"]);
+    ledger.put(hard());
+    let removal = ledger.take_away(&["two"]);
+    accepted(ledger.ask(2, &confirm(removal)));
+    ledger.place(&["three"]);
+    assert!(ledger.fails_over_early("three"));
+}
+
+#[test]
+fn a_hard_stop_is_certain_for_one_lost_lease_only() {
+    let mut ledger = Ledger::of_the_newest_level();
+    ledger.put(hard());
+    ledger.place(&["two"]);
+    ledger.fence_hard_stops("two");
+    assert_eq!(ledger.member("two").hard_stopped, None);
+    assert!(ledger.fails_over_early("two"));
+    ledger.renew(&["two"]);
+    assert!(!ledger.may_start_in_one());
+    ledger.expire(&["two"]);
+    assert!(!ledger.may_start_in_one());
+}
