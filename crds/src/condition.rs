@@ -28,6 +28,8 @@ pub const STALLED: &str = "Stalled";
 pub const ROUTED: &str = "Routed";
 /// Workload: it survives the loss that its placement says it must.
 pub const SURVIVABLE: &str = "Survivable";
+/// Workload with claims: a failover would keep their data.
+pub const PROTECTED: &str = "Protected";
 /// Member: this row equals the ledger's description.
 pub const SYNCED: &str = "Synced";
 /// Hosting policy: the ledger has what is granted.

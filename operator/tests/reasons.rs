@@ -83,6 +83,7 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
         "Ready",
         "Placed",
         "Survivable",
+        "Protected",
         "Compliant",
         "Progressing",
         "Stalled",

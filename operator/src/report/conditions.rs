@@ -8,7 +8,7 @@ use hanse_core::{
 };
 use hanse_crds::{
     Condition, ConditionStatus, Exclusion, PlacementState, PlacementStatus,
-    condition::{COMPLIANT, PLACED, PROGRESSING, READY, STALLED, SURVIVABLE},
+    condition::{COMPLIANT, PLACED, PROGRESSING, PROTECTED, READY, STALLED, SURVIVABLE},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -116,14 +116,19 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
         None => ("Moving", at.clone()),
     };
     let nowhere = placed.is_empty() || is_undecided(owned);
-    vec![
+    let mut findings = vec![
         Finding::new(READY, is_ready, reason, message),
         placement(facts, nowhere, &at),
         survivability(facts),
         compliance(&facts.strays),
         Finding::new(PROGRESSING, progressing, settling, where_to),
         stall(failed, unplaced && placed.is_empty()),
-    ]
+    ];
+    if owned.spec.has_claims() {
+        let message = "its claims have no copy, so it starts with empty volumes in another member: back them up, or let the application replicate";
+        findings.push(Finding::new(PROTECTED, false, "NoCopy", message));
+    }
+    findings
 }
 
 impl Facts<'_> {
@@ -323,7 +328,12 @@ fn survivability(facts: &Facts<'_>) -> Finding {
                 message: "others may host it, and the leader is finding out whether they have room after a loss".to_owned(),
             };
         }
-        let message = format!("survives the loss of any one {kind}");
+        let data = if facts.owned.spec.has_claims() {
+            ", but the data in its claims does not"
+        } else {
+            ""
+        };
+        let message = format!("survives the loss of any one {kind}{data}");
         return Finding::new(SURVIVABLE, true, "AnotherHost", message);
     }
     let reason = match facts.gap {

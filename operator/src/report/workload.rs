@@ -12,7 +12,7 @@ use hanse_core::{
 };
 use hanse_crds::{
     Exclusion, FederatedWorkloadStatus, Fencing, PlacementState, PlacementStatus, StandbyStatus,
-    Survives, condition::set_condition,
+    Survives, condition::PROTECTED, condition::set_condition,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -111,6 +111,9 @@ pub(super) fn status(
         Some(owned) => findings(&status, question.slice, owned),
         None => conditions::unknown("Replicating", "the ledger does not have it yet"),
     };
+    if findings.iter().all(|it| it.kind != PROTECTED) {
+        status.conditions.retain(|it| it.type_ != PROTECTED);
+    }
     let is_said = |kind: &str| before.conditions.iter().any(|it| it.type_ == kind);
     for finding in findings {
         if finding.waits() && is_said(finding.kind) {

@@ -3,7 +3,7 @@
 use hanse_crds::{
     Condition, ConditionStatus, Exclusion, FederatedWorkload, Fencing, Lease, Member,
     PlacementMode, PlacementState, PlacementStatus, StandbyStatus, Survives,
-    condition::{COMPLIANT, PLACED, READY, STALLED, SURVIVABLE},
+    condition::{COMPLIANT, PLACED, PROTECTED, READY, STALLED, SURVIVABLE},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::ResourceExt;
@@ -70,6 +70,9 @@ pub(super) struct WorkloadRow {
     pub(super) ready: i32,
     pub(super) desired: i32,
     pub(super) survives: Option<Survives>,
+    /// Whether a failover would keep the data of its claims; absent without claims.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) protected: Option<bool>,
     /// What "never two copies" rests on; absent where it is not promised.
     pub(super) fencing: Option<Fencing>,
     pub(super) epoch: Option<i64>,
@@ -186,6 +189,8 @@ impl WorkloadRow {
         let at_risk =
             conditions.find(|it| it.type_ == SURVIVABLE && it.status != ConditionStatus::True);
         let at_risk = at_risk.map(|condition| clean(&condition.message));
+        let protected = status.conditions.iter().find(|it| it.type_ == PROTECTED);
+        let protected = protected.map(|it| it.status == ConditionStatus::True);
         let generation = workload.metadata.generation;
         let (asked, has) = (workload.spec.failover.standby, status.standbys.len());
         let lacks = usize::try_from(asked).is_ok_and(|asked| has < asked);
@@ -200,6 +205,7 @@ impl WorkloadRow {
             ready: status.ready,
             desired: status.desired,
             survives: status.survives,
+            protected,
             fencing: status.fencing,
             epoch: status.epoch,
             at_risk,

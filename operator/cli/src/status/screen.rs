@@ -70,7 +70,17 @@ fn verdict(report: &Report, paint: Paint) -> String {
                 count(number, "workload")
             ),
         };
-        return format!("{word}: {told}\n");
+        let unprotected = report
+            .workloads
+            .iter()
+            .filter(|it| it.protected == Some(false));
+        return match unprotected.count() {
+            0 => format!("{word}: {told}\n"),
+            number => format!(
+                "{word}: {told}; the data of {} would be lost\n",
+                count(number, "workload")
+            ),
+        };
     }
     let findings = report
         .findings
@@ -226,7 +236,12 @@ fn survival(row: &WorkloadRow) -> Cell {
             Mood::Neutral
         }
     };
-    let survives = row.survives.map(|survives| format!("{survives:?}"));
+    let data = if row.protected == Some(false) {
+        ", without its data"
+    } else {
+        ""
+    };
+    let survives = row.survives.map(|survives| format!("{survives:?}{data}"));
     // "Never two copies" depends on the fencing, so both are shown together.
     let fencing = match row.fencing {
         Some(Fencing::Cooperative) => " (fencing: Cooperative)",
@@ -351,6 +366,24 @@ mod tests {
             members: three_members(),
             workloads: vec![single, web()],
         }));
+    }
+
+    #[test]
+    fn a_workload_with_unprotected_claims_survives_without_its_data() {
+        let mut web = web();
+        testing::condition(&mut web, "Protected", False, "NoCopy", "");
+        let shown = screen(Objects {
+            federation: federation(Quorum::Healthy, &["acme-eu-1", "beta-us-1", "gamma-ap-1"]),
+            members: three_members(),
+            workloads: vec![web],
+        });
+        assert_eq!(
+            shown.lines().next(),
+            Some(
+                "SAFE: 1 workload ready, able to survive the loss of any one member; the data of 1 workload would be lost"
+            )
+        );
+        assert!(shown.contains("Owner, without its data"), "{shown}");
     }
 
     #[test]

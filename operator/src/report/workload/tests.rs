@@ -87,6 +87,21 @@ fn condition_text(status: &FederatedWorkloadStatus, kind: &str) -> String {
 const READY: Option<(u32, PlacementPhase)> = Some((3, PlacementPhase::Ready));
 
 #[test]
+fn a_workload_with_a_claim_is_not_protected() {
+    let mut owned = workload(&[("a", 3, true, READY)], Diagnosis::default());
+    let conditions = status_of(&owned, None, true).conditions;
+    assert!(conditions.iter().all(|it| it.type_ != PROTECTED));
+    let claim = serde_json::json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}});
+    Arc::make_mut(&mut owned.spec)
+        .manifests
+        .push(claim.try_into().unwrap());
+    assert_eq!(
+        condition_text(&status_of(&owned, None, true), PROTECTED),
+        "False NoCopy: its claims have no copy, so it starts with empty volumes in another member: back them up, or let the application replicate"
+    );
+}
+
+#[test]
 fn where_an_autoscaler_decides_its_count_is_shown_and_who_decides() {
     let hosts = [("a", 3, true, READY), ("b", 3, true, READY)];
     let mut owned = workload(&hosts, Diagnosis::default());
