@@ -20,6 +20,7 @@ spec:
     # A container in the pod ends the copy too, even when no operator runs. With `runAsUser` set it needs no privileges.
     # It has the operator's image, which the nodes must be able to pull without a pull secret.
     fencing: Sidecar
+    # hardStop: true # kill it when the lease ends: it then starts elsewhere after 10 to 12 s
   manifests:
     - apiVersion: apps/v1
       kind: Deployment

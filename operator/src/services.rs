@@ -41,7 +41,7 @@ pub(crate) async fn run(
     stop: &CancellationToken,
 ) {
     let Some(name) = &settings.name else {
-        stop.run_until_cancelled(publish::retire(cluster, uplink))
+        stop.run_until_cancelled(Box::pin(publish::retire(cluster, uplink)))
             .await;
         return;
     };

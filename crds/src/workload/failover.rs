@@ -25,7 +25,7 @@ pub const NEVER: &str = "Never";
     .message("`after` must be `Never`, or from 1s to 24h")
     .field_path(".after"))]
 #[x_kube(validation = Rule::new("!has(self.hardStop) || !self.hardStop || (has(self.fencing) && self.fencing == 'Sidecar')")
-    .message("`hardStop` needs `fencing: Sidecar`")
+    .message("`fencing` must be `Sidecar` for `hardStop`")
     .field_path(".hardStop"))]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverRules {
@@ -66,7 +66,7 @@ pub struct FailoverRules {
     #[serde(default, skip_serializing_if = "is_default")]
     pub fencing: FencedBy,
     /// With `fencing: Sidecar`: kill the pods at once when their member's lease ends, without SIGTERM or a grace period. The workload then
-    /// starts elsewhere after about 10 s instead of 49 s. Planned moves keep the grace period. Added to a running workload, it shortens
+    /// starts elsewhere after 10 to 12 s instead of 49 s. Planned moves keep the grace period. Added to a running workload, it shortens
     /// the wait from its next planned move on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub hard_stop: bool,

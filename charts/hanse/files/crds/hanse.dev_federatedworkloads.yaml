@@ -159,6 +159,9 @@ spec:
                     - Operator
                     - Sidecar
                     type: string
+                  hardStop:
+                    description: 'With `fencing: Sidecar`: kill the pods at once when their member''s lease ends, without SIGTERM or a grace period. The workload then starts elsewhere after 10 to 12 s instead of 49 s. Planned moves keep the grace period. Added to a running workload, it shortens the wait from its next planned move on.'
+                    type: boolean
                   onDisconnect:
                     description: 'What a member does with its part when no quorum has answered it for as long as its lease lasts: `KeepRunning` (default) or `Stop`. Others take the part over at about that time, so with `KeepRunning` it may run twice until the member is back. Mode `Single` always stops.'
                     enum:
@@ -198,6 +201,9 @@ spec:
                 - fieldPath: .after
                   message: '`after` must be `Never`, or from 1s to 24h'
                   rule: '!has(self.after) || self.after == ''Never'' || (duration(self.after) >= duration(''1s'') && duration(self.after) <= duration(''24h''))'
+                - fieldPath: .hardStop
+                  message: '`fencing` must be `Sidecar` for `hardStop`'
+                  rule: '!has(self.hardStop) || !self.hardStop || (has(self.fencing) && self.fencing == ''Sidecar'')'
               health:
                 description: 'When its objects are healthy, where their kinds do not say it: the first rule about an object is the one that counts. At most 16.'
                 items:
@@ -981,7 +987,7 @@ spec:
             description: Where the workload runs, as the federation last decided and the hosts last reported.
             properties:
               conditions:
-                description: '`Ready`: every replica is. `Placed`: every replica has a host. `Compliant`: every host is within the domicile and granted. `Survivable`: it survives the loss of any one member, or of what `placement.survive` says. `Progressing`: hosts are being changed. `Stalled`: nothing will change unless someone acts.'
+                description: '`Ready`: every replica is. `Placed`: every replica has a host. `Compliant`: every host is within the domicile and granted. `Survivable`: it survives the loss of any one member, or of what `placement.survive` says. `Protected`, only with claims: a failover would keep their data. `Progressing`: hosts are being changed. `Stalled`: nothing will change unless someone acts.'
                 items:
                   description: One aspect of the state of an object, as last observed.
                   properties:
