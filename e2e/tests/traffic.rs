@@ -3,7 +3,9 @@
 use std::{net::IpAddr, time::Duration};
 
 use anyhow::{Result, ensure};
-use hanse_e2e::{Fleet, MemberPlan, dns::NameServer, free_ports, hold_condition};
+use hanse_e2e::{
+    Fleet, MemberPlan, SOON, await_condition, dns::NameServer, free_ports, hold_condition,
+};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
@@ -13,6 +15,7 @@ use tokio::{
 const HOME: &str = "lubeck";
 const MEMBERS: [&str; 3] = [HOME, "bergen", "riga"];
 const SHOP: &str = "shop.apps.example.com";
+const ADMIN: &str = "admin.apps.example.com";
 const EXAMPLE: &str = include_str!("../../examples/traffic.yaml");
 const ROUTED: &str = r#"{.status.conditions[?(@.type=="Routed")].reason}"#;
 
@@ -45,6 +48,7 @@ async fn a_name_follows_its_workload_and_outlives_its_owners_cluster() -> Result
     let mut fleet = Fleet::federated("traffic", plans).await?;
     the_name_has_the_addresses_of_all_hosts(&fleet, other).await?;
     bad_edits_and_other_claims_change_no_answer(&fleet, other).await?;
+    a_single_has_the_address_of_its_ingress(&fleet, other).await?;
     a_probe_takes_out_a_broken_balancer(&fleet, home, other).await?;
     a_drained_host_leaves_the_answers_before_its_pods(&fleet, other).await?;
 
@@ -60,6 +64,19 @@ async fn a_name_follows_its_workload_and_outlives_its_owners_cluster() -> Result
         "the answer stays without a quorum",
         Duration::from_secs(7),
         stays,
+    )
+    .await?;
+    await_condition(
+        "a Single has no answer without a quorum",
+        SOON,
+        async || {
+            let answer = other
+                .resolve(ADMIN)
+                .await
+                .map_err(|error| error.to_string());
+            ensure!(answer == Err("ServFail".to_owned()), "{answer:?}");
+            Ok(())
+        },
     )
     .await?;
     fleet.end().await
@@ -182,6 +199,39 @@ async fn bad_edits_and_other_claims_change_no_answer(
         .kubectl(HOME, &["-n", "shop", "delete", "fwl/younger"])
         .await
         .map(drop)
+}
+
+async fn a_single_has_the_address_of_its_ingress(fleet: &Fleet, server: NameServer) -> Result<()> {
+    let mut workload: Value = serde_yaml::from_str(
+        &EXAMPLE
+            .split("---\n")
+            .last()
+            .unwrap_or_default()
+            .replace("storefront", "admin"),
+    )?;
+    let spec = &mut workload["spec"];
+    spec["placement"] = json!({"mode": "Single", "owners": []});
+    spec["traffic"] = json!([{"host": ADMIN, "to": {"kind": "Ingress", "name": "admin"}}]);
+    spec["manifests"][0]["spec"]["type"] = json!("ClusterIP");
+    let backend = json!({"service": {"name": "admin", "port": {"number": 80}}});
+    let ingress = json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": "admin"}, "spec": {"defaultBackend": backend}});
+    spec["manifests"] = json!([spec["manifests"][0], spec["manifests"][1], ingress]);
+    fleet.apply_yaml(HOME, &workload.to_string()).await?;
+    let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": address(9)}]}}}).to_string();
+    let patch = [
+        "-n=shop",
+        "patch",
+        "ingress/admin",
+        "--subresource=status",
+        "--type=merge",
+        "-p",
+        &status,
+    ];
+    await_condition("the Ingress exists", SOON, async || {
+        fleet.kubectl(HOME, &patch).await
+    })
+    .await?;
+    server.await_addresses(ADMIN, &[address(9)]).await
 }
 
 async fn a_probe_takes_out_a_broken_balancer(

@@ -58,6 +58,7 @@ pub(crate) async fn compare() -> Result<Value> {
             "memory_mb_with_1000_connections": {"hanse": memory(&hanse)?, "haproxy": memory(&haproxy)?},
         }))
     })?;
+    drop([hanse, haproxy]);
     fleet.end().await?;
     Ok(figures)
 }
