@@ -1,0 +1,146 @@
+//! The objects in a tenant's namespace: stand-in Services, and the `EndpointSlice`s that lead to the gateway.
+
+use std::sync::Arc;
+
+use hanse_core::gateway::{SharedService, Table};
+use hanse_crds::names;
+use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
+use kube::{Resource as _, ResourceExt as _};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::Rounds;
+use crate::{
+    cluster::CallError,
+    services::objects::{self, label},
+};
+
+/// No object has this version, so that a server-side apply with it can only create.
+const CREATE_ONLY: &str = "1";
+
+impl Rounds<'_> {
+    /// Deletes the stand-ins and `EndpointSlice`s of Services that `table` lacks.
+    pub(super) async fn prune(
+        &self,
+        namespace: &str,
+        table: Option<&Table>,
+    ) -> Result<(), CallError> {
+        let is_listed = |name: &str| table.is_some_and(|it| it.view.services.contains_key(name));
+        let mut cluster_ips = self
+            .cluster_ips
+            .lock()
+            .remove(namespace)
+            .unwrap_or_default();
+        let services = self.watches.services.in_namespace(namespace);
+        for service in &services {
+            let address = service.spec.as_ref().and_then(|it| it.cluster_ip.clone());
+            cluster_ips.extend(address.map(|it| (service.name_any(), it)));
+        }
+        cluster_ips.retain(|name, _| is_listed(name));
+        if !cluster_ips.is_empty() {
+            self.cluster_ips
+                .lock()
+                .insert(namespace.to_owned(), cluster_ips);
+        }
+        for service in services {
+            if names::is_stand_in(service.meta()) && !is_listed(&service.name_any()) {
+                self.delete::<Service>(&service).await?;
+            }
+        }
+        for slice in self.watches.slices.in_namespace(namespace) {
+            let name = slice.name_any();
+            if objects::leads_to_gateway(&slice) && !name.split('.').next().is_some_and(is_listed) {
+                self.delete::<EndpointSlice>(&slice).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the Service `name` its `EndpointSlice`, or takes it away. A Service that is neither the workload's nor a stand-in gets none.
+    pub(super) async fn connect(
+        &self,
+        namespace: &str,
+        name: &str,
+        service: &SharedService,
+        slice: Option<Value>,
+    ) -> Result<(), CallError> {
+        let is_ours = self.keep_stand_in(namespace, name, service).await;
+        let key = (namespace.to_owned(), objects::slice_name(name));
+        let live = self.watches.slices.get(&key).and_then(Result::ok);
+        match (slice.filter(|_| matches!(is_ours, Ok(true))), live) {
+            (Some(slice), live) if !is_current(live.as_ref(), &slice) => {
+                self.apply(&self.watches.slices, namespace, &slice).await?;
+            }
+            (None, Some(live)) => self.delete::<EndpointSlice>(&live).await?,
+            (Some(_) | None, _) => {}
+        }
+        is_ours.map(drop)
+    }
+
+    /// Writes a stand-in, unless the workload is placed here and brings the Service itself. Returns whether the Service exists and is the
+    /// workload's or its stand-in.
+    async fn keep_stand_in(
+        &self,
+        namespace: &str,
+        name: &str,
+        service: &SharedService,
+    ) -> Result<bool, CallError> {
+        let key = (namespace.to_owned(), name.to_owned());
+        let live = self.watches.services.get(&key).and_then(Result::ok);
+        let is_stand_in = live
+            .as_ref()
+            .is_some_and(|it| names::is_stand_in(it.meta()));
+        let id = service.workload.id();
+        let is_own = live
+            .as_ref()
+            .is_some_and(|it| label(it.as_ref(), names::WORKLOAD_LABEL) == Some(&id));
+        let slice = self.uplink.slice().borrow().clone();
+        let Some(slice) = slice.filter(|it| !it.placements.contains_key(&service.workload)) else {
+            return Ok(is_own);
+        };
+        let mut wanted = objects::stand_in(name, service);
+        let Some(live) = live else {
+            return self.create_stand_in(namespace, name, wanted).await;
+        };
+        let moves_away = slice
+            .removals
+            .get(&service.workload)
+            .is_some_and(|it| !it.deleted);
+        let is_left_behind = is_own && moves_away && objects::can_stand_in(&live);
+        if !(is_stand_in || is_left_behind) {
+            return Ok(is_own);
+        }
+        let has_selector =
+            json!(live.spec.as_ref().map(|it| &it.selector)) == wanted["spec"]["selector"];
+        if !(has_selector && is_current(Some(&live), &wanted)) {
+            wanted["metadata"]["resourceVersion"] = json!(live.resource_version());
+            self.apply(&self.watches.services, namespace, &wanted)
+                .await?;
+        }
+        Ok(true)
+    }
+
+    async fn create_stand_in(
+        &self,
+        namespace: &str,
+        name: &str,
+        mut wanted: Value,
+    ) -> Result<bool, CallError> {
+        wanted["metadata"]["resourceVersion"] = json!(CREATE_ONLY);
+        let last_ip = self
+            .cluster_ips
+            .lock()
+            .get_mut(namespace)
+            .and_then(|it| it.remove(name));
+        if let Some(address) = last_ip {
+            wanted["spec"]["clusterIP"] = json!(address);
+        }
+        self.apply(&self.watches.services, namespace, &wanted)
+            .await?;
+        Ok(true)
+    }
+}
+
+fn is_current<K: Serialize>(live: Option<&Arc<K>>, wanted: &Value) -> bool {
+    live.is_some_and(|it| objects::has_fields(&json!(it), wanted))
+}
