@@ -107,7 +107,7 @@ async fn await_record(fleet: &Fleet, targets: &str) -> Result<()> {
             "riga",
             "dnsendpoint/example.com",
             "hanse-system",
-            r#"{.spec.endpoints[?(@.recordType=="A")].targets[*]}"#,
+            r#"{.spec.endpoints[?(@.dnsName=="shop.apps.example.com")].targets[*]}"#,
             targets,
         )
         .await

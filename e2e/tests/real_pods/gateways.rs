@@ -36,7 +36,7 @@ async fn a_divided_web_tier_follows_its_redis_and_other_tenants_are_refused() ->
 
     a_pod_of_another_namespace_is_refused(&fleet).await?;
     a_single_of_another_workload_is_reached_wherever_it_runs(&fleet).await?;
-    a_gateway_upgrade_and_a_drain_fail_no_request(&fleet).await?;
+    rotations_restarts_and_a_drain_fail_no_request(&fleet).await?;
 
     let lost = host_of(&fleet, &MEMBERS, "redis").await?;
     let since = Instant::now();
@@ -84,6 +84,9 @@ async fn a_pod_of_another_namespace_is_refused(fleet: &RealFleet) -> Result<()> 
 
 async fn a_single_of_another_workload_is_reached_wherever_it_runs(fleet: &RealFleet) -> Result<()> {
     let home = fleet.machine(HOME)?;
+    let riga = fleet.machine("riga")?;
+    riga.shell("kubectl -n amber--shop create service clusterip sessions --tcp=1234")
+        .await?;
     let example = include_str!("../../../examples/gateway.yaml")
         .replace("docker.io/library/redis:7.4", REDIS_IMAGE);
     home.apply(
@@ -93,6 +96,7 @@ async fn a_single_of_another_workload_is_reached_wherever_it_runs(fleet: &RealFl
             .context("the example has no second object")?,
     )
     .await?;
+    a_service_that_no_workload_made_is_left_alone(riga).await?;
     await_one_counter(fleet, &MEMBERS, "sessions").await?;
     let before = cluster_ips(fleet).await?;
     for member in ["riga", "bergen"] {
@@ -120,7 +124,34 @@ async fn a_single_of_another_workload_is_reached_wherever_it_runs(fleet: &RealFl
     Ok(())
 }
 
-async fn a_gateway_upgrade_and_a_drain_fail_no_request(fleet: &RealFleet) -> Result<()> {
+async fn a_service_that_no_workload_made_is_left_alone(host: &Machine) -> Result<()> {
+    let get_ports = "kubectl -n amber--shop get service sessions -o jsonpath={.spec.ports[*].port}";
+    let routes =
+        "kubectl -n hanse-system get configmap hanse-gateway.amber--shop -o yaml | grep sessions";
+    await_condition("the gateway knows the Service", SOON, async || {
+        host.shell(routes).await
+    })
+    .await?;
+    let has_port = async |expected: &str| {
+        let ports = host.shell(get_ports).await?;
+        ensure!(ports == expected, "{ports}");
+        Ok(())
+    };
+    hold_condition("it keeps its port", Duration::from_secs(2), async || {
+        has_port("1234").await
+    })
+    .await?;
+    host.shell("kubectl -n amber--shop delete service sessions")
+        .await?;
+    Ok(
+        await_condition("a stand-in takes its place", SOON, async || {
+            has_port("6379").await
+        })
+        .await?,
+    )
+}
+
+async fn rotations_restarts_and_a_drain_fail_no_request(fleet: &RealFleet) -> Result<()> {
     let (mut client, mut requests) = (fleet.switch.client().await?, 0);
     let load = hold_condition(
         "every request is answered",
@@ -134,6 +165,12 @@ async fn a_gateway_upgrade_and_a_drain_fail_no_request(fleet: &RealFleet) -> Res
         },
     );
     let changes = async {
+        for member in [HOME, "bergen"] {
+            fleet
+                .machine(member)?
+                .shell("kubectl hanse rotate-key")
+                .await?;
+        }
         let restart = "kubectl -n hanse-system rollout restart deployment/hanse-gateway
             kubectl -n hanse-system rollout status deployment/hanse-gateway
             until [ $(kubectl -n hanse-system get pods -l hanse.dev/gateway -o name | wc -l) = 1 ]; do sleep 1; done";
@@ -147,7 +184,7 @@ async fn a_gateway_upgrade_and_a_drain_fail_no_request(fleet: &RealFleet) -> Res
         failed = load => failed?,
         changed = changes => drop(changed?),
     }
-    eprintln!("gateway restarts and a drain: {requests} requests, none failed");
+    eprintln!("key rotations, gateway restarts and a drain: {requests} requests, none failed");
     fleet
         .machine(HOME)?
         .shell("kubectl hanse rebalance counter -n shop")
