@@ -2,10 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{
-    LocalService, Manifest, ScaleTarget, WorkloadSpec,
-    services::{ENDPOINTS_ANNOTATION, selects},
-};
+use super::{LocalService, Manifest, WorkloadSpec, services::ENDPOINTS_ANNOTATION};
 use crate::json::Json;
 
 /// The label of gateway pods. A `NetworkPolicy` that names it is taken to let them pass.
@@ -45,24 +42,10 @@ impl WorkloadSpec {
     /// The Services that pods in other members can reach through gateways.
     #[must_use]
     pub fn forwarded_services(&self) -> Vec<(LocalService, ServiceShape)> {
-        let services = self
-            .manifests
-            .iter()
-            .filter(|it| it.kind == "Service" && it.api_version == "v1");
-        let mut forwarded = Vec::new();
-        for service in services.filter(|it| self.is_forwarded(it)) {
-            let backends: Vec<_> = self
-                .manifests
-                .iter()
-                .filter(|it| it.is_scalable() && selects(service, it))
-                .map(|it| ScaleTarget::Object(it.id()))
-                .collect();
-            if let Some(shape) = shape_of(service).filter(|_| !backends.is_empty()) {
-                let name = service.name.clone();
-                forwarded.push((LocalService { name, backends }, shape));
-            }
-        }
-        forwarded
+        self.services_with_backends()
+            .filter(|(manifest, _)| self.is_forwarded(manifest))
+            .filter_map(|(manifest, service)| Some((service, shape_of(manifest)?)))
+            .collect()
     }
 
     /// The names of the forwarded Services that need no local endpoint beside a gateway. A gateway refuses callers from outside the
@@ -118,31 +101,31 @@ fn port_of(port: &Json) -> Option<ServicePort> {
 
 /// Whether `manifest` leads callers from outside the namespace to `service`.
 fn exposes(manifest: &Manifest, service: &str) -> bool {
-    let (object, kind) = (manifest.object(), manifest.kind.as_str());
+    let object = manifest.object();
     let spec = &object["spec"];
-    if kind == "Service" {
-        let is_internal = spec["type"].as_str().is_none_or(|it| it == "ClusterIP");
-        return manifest.name == service && !(is_internal && spec["externalIPs"].is_null());
-    }
-    let is_router = kind.contains("Route")
-        || kind.ends_with("WebhookConfiguration")
-        || ["Ingress", "APIService", "HTTPProxy", "VirtualService"].contains(&kind);
-    let is_name = |text: &str| text.split('.').next() == Some(service);
-    is_router
-        .then_some(vec![spec, &object["webhooks"]])
-        .or_else(|| (kind == "CustomResourceDefinition").then(|| vec![&spec["conversion"]]))
-        .is_some_and(|parts| parts.iter().any(|it| has_text(it, &is_name)))
+    let references = match manifest.kind.as_str() {
+        "Service" => {
+            let is_internal = spec["type"].as_str().is_none_or(|it| it == "ClusterIP");
+            return manifest.name == service && !(is_internal && spec["externalIPs"].is_null());
+        }
+        "CustomResourceDefinition" => &spec["conversion"],
+        "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" => &object["webhooks"],
+        "Ingress" | "APIService" | "HTTPProxy" | "VirtualService" => spec,
+        kind if kind.contains("Route") => spec,
+        _ => return false,
+    };
+    names_service(references, service)
 }
 
-fn has_text(json: &Json, is_sought: &impl Fn(&str) -> bool) -> bool {
-    match json {
-        Json::String(text) => is_sought(text),
-        Json::Array(items) => items.iter().any(|it| has_text(it, is_sought)),
-        Json::Object(fields) => fields
-            .iter()
-            .any(|(name, it)| is_sought(name) && name.contains('/') || has_text(it, is_sought)),
-        Json::Null | Json::Bool(_) | Json::Number(_) => false,
-    }
+/// Whether any text in `json` is the name of `service`, or a host name that begins with it.
+fn names_service(json: &Json, service: &str) -> bool {
+    json.as_str().and_then(|text| text.split('.').next()) == Some(service)
+        || json.parts().any(|it| names_service(it, service))
+}
+
+/// Whether a selector in `json` has the label of gateway pods, in `matchLabels` or `matchExpressions`.
+fn names_gateways(json: &Json) -> bool {
+    *json == GATEWAY_LABEL || json.get(GATEWAY_LABEL).is_some() || json.parts().any(names_gateways)
 }
 
 /// Whether `manifest` is a `NetworkPolicy` with a direction that is neither open to all peers nor names the gateways.
@@ -161,7 +144,7 @@ fn may_block_gateways(manifest: &Manifest) -> bool {
         let passes = |rule: &Json| {
             let is_open = rule[peers].as_array().is_none_or(<[Json]>::is_empty);
             is_open && (kind == "Ingress" || rule["ports"].is_null())
-                || has_text(&rule[peers], &|text| text == GATEWAY_LABEL)
+                || names_gateways(&rule[peers])
         };
         applies && !rules.iter().any(passes)
     };

@@ -1,4 +1,4 @@
-//! The Services that the objects of a workload reach one another by. A Service has endpoints only in its own cluster.
+//! The Services that the objects of a workload reach one another by. Without gateways, a Service has endpoints only in its own cluster.
 //!
 //! An image may have the name of a Service built in. So each Service counts as needed by all pods that it does not select.
 
@@ -31,30 +31,33 @@ impl WorkloadSpec {
         if self.placement.mode != Mode::Divided || self.manifests.len() < 3 {
             return Vec::new();
         }
+        let scalable = self.manifests.iter().filter(|it| it.is_scalable()).count();
+        self.services_with_backends()
+            .filter(|(manifest, service)| {
+                service.backends.len() < scalable && self.is_local(manifest)
+            })
+            .map(|(_, service)| service)
+            .collect()
+    }
+
+    /// The Services that select the pods of a scalable object, each with its manifest.
+    pub(super) fn services_with_backends(&self) -> impl Iterator<Item = (&Manifest, LocalService)> {
         let scalable: Vec<_> = self
             .manifests
             .iter()
             .filter(|it| it.is_scalable())
             .collect();
-        let mut services = Vec::new();
-        for service in self
-            .manifests
-            .iter()
-            .filter(|it| it.kind == "Service" && it.api_version == "v1")
-        {
+        let manifests = self.manifests.iter();
+        let services = manifests.filter(|it| it.kind == "Service" && it.api_version == "v1");
+        services.filter_map(move |manifest| {
             let backends: Vec<_> = scalable
                 .iter()
-                .filter(|it| selects(service, it))
+                .filter(|it| selects(manifest, it))
                 .map(|it| ScaleTarget::Object(it.id()))
                 .collect();
-            if (1..scalable.len()).contains(&backends.len()) && self.is_local(service) {
-                services.push(LocalService {
-                    name: service.name.clone(),
-                    backends,
-                });
-            }
-        }
-        services
+            let name = manifest.name.clone();
+            (!backends.is_empty()).then_some((manifest, LocalService { name, backends }))
+        })
     }
 
     pub(super) fn is_local(&self, service: &Manifest) -> bool {
