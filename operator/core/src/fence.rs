@@ -17,7 +17,8 @@ use crate::id::{PrivateKey, PublicKey, Signature, WorkloadKey};
 /// What is signed begins with this, so that no other signature of a member can be taken for a pass.
 const DOMAIN: &[u8] = b"hanse-fence-v1\0";
 
-/// How long a pod may run before its fence's first answer. Its processes run already only if the fence was started again.
+/// How long a pod may run before its fence's first answer. Its processes run already only if the fence was started again. It is part of
+/// the time that a host has for the calls that stop a `Single`.
 pub const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
 /// What a fence asks an operator of its member.
