@@ -12,7 +12,8 @@ use hanse_core::{
 };
 use hanse_crds::{
     Exclusion, FederatedWorkloadStatus, Fencing, PlacementState, PlacementStatus, StandbyStatus,
-    Survives, condition::PROTECTED, condition::set_condition,
+    Survives,
+    condition::{PROTECTED, set_condition},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -111,7 +112,7 @@ pub(super) fn status(
         Some(owned) => findings(&status, question.slice, owned),
         None => conditions::unknown("Replicating", "the ledger does not have it yet"),
     };
-    if findings.iter().all(|it| it.kind != PROTECTED) {
+    if question.owned.is_some_and(|it| !it.spec.has_claims()) {
         status.conditions.retain(|it| it.type_ != PROTECTED);
     }
     let is_said = |kind: &str| before.conditions.iter().any(|it| it.type_ == kind);

@@ -102,6 +102,32 @@ fn a_workload_with_a_claim_is_not_protected() {
 }
 
 #[test]
+fn the_warning_about_claims_stays_without_a_quorum() {
+    let mut owned = workload(&[("a", 3, true, READY)], Diagnosis::default());
+    let claim = serde_json::json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}});
+    Arc::make_mut(&mut owned.spec)
+        .manifests
+        .push(claim.try_into().unwrap());
+    let before = status_of(&owned, None, true);
+    let question = Question {
+        slice: &slice("acme", "acme-1", 20),
+        owned: Some(&owned),
+        problem: None,
+        generation: Some(3),
+        accepted: true,
+        quorate: false,
+        revoked: false,
+        seen_here: None,
+    };
+    let after = status(
+        &before,
+        &question,
+        &Time(Timestamp::from_second(2).unwrap()),
+    );
+    assert_eq!(condition(&after, PROTECTED), condition(&before, PROTECTED));
+}
+
+#[test]
 fn where_an_autoscaler_decides_its_count_is_shown_and_who_decides() {
     let hosts = [("a", 3, true, READY), ("b", 3, true, READY)];
     let mut owned = workload(&hosts, Diagnosis::default());
