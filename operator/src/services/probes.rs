@@ -52,23 +52,20 @@ async fn faults(identity: &Identity, table: Table) -> BTreeMap<WorkloadKey, Stri
     let mut answers: BTreeMap<&MemberName, Option<String>> = BTreeMap::new();
     let mut faults = BTreeMap::new();
     for (name, service) in table.view.services.iter().filter(|(_, it)| !it.is_here) {
-        let mut errors = Vec::new();
+        let mut fault: Option<String> = None;
         for (host, gateway) in table.view.targets(name, 0) {
             if !answers.contains_key(host) {
-                answers.insert(
-                    host,
-                    probe(identity, &table.view.tenant, host, gateway).await,
-                );
+                let answer = probe(identity, &table.view.tenant, host, gateway).await;
+                answers.insert(host, answer);
             }
-            errors.push(answers.get(host).cloned().flatten());
+            fault.clone_from(&answers[host]);
+            if fault.is_none() {
+                break;
+            }
         }
-        if let Some(errors) = errors.into_iter().collect::<Option<Vec<_>>>()
-            && let Some(error) = errors.first()
-        {
-            faults.insert(
-                service.workload.clone(),
-                format!("Service '{name}' is out of reach: {error}"),
-            );
+        if let Some(error) = fault {
+            let message = format!("Service '{name}' is out of reach: {error}");
+            faults.insert(service.workload.clone(), message);
         }
     }
     faults
