@@ -1,0 +1,1 @@
+//! Copies volumes from a primary cluster to its followers.
