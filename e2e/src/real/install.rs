@@ -65,11 +65,13 @@ async fn install(fleet: &RealFleet, helm_flags: &str) -> Result<()> {
         machine
             .shell("kubectl wait hostingpolicy guests --for=condition=Published")
             .await?;
-        machine
-            .shell(
-                "kubectl wait federation hanse --for=jsonpath='{.status.voters[2]}' --timeout=2m",
-            )
-            .await?;
+        // `kubectl wait` fails at once for an index that a list does not have yet.
+        let third_voter = "kubectl get federation hanse --output=jsonpath='{.status.voters[2]}'";
+        await_condition("three members vote", SOON, async || {
+            ensure!(!machine.shell(third_voter).await?.is_empty(), "no voter");
+            Ok(())
+        })
+        .await?;
         await_condition("all checks pass", SOON, async || {
             machine.shell("kubectl hanse check").await
         })
