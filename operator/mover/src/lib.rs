@@ -1,1 +1,99 @@
 //! Copies volumes from a primary cluster to its followers.
+//!
+//! A follower dials the primary, and both prove that they know the secret. The primary then backs its volumes up into the
+//! follower's restic repository. The follower validates the complete copy and restores it into its own volumes.
+//!
+//! `restic --repo STORE/repository restore latest` reads a follower's store with the password `hanse`.
+
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "the mover blocks on files in threads of its own and never runs in the simulator"
+)]
+
+mod apply;
+mod arguments;
+mod attributes;
+mod backend;
+mod content;
+mod disk;
+mod follower;
+mod handshake;
+mod link;
+mod local;
+mod mode;
+mod net;
+mod primary;
+mod problem;
+mod protocol;
+mod remote;
+mod restore;
+mod scan;
+mod schedule;
+mod state;
+mod status;
+mod store;
+#[cfg(test)]
+mod tests;
+mod transfer;
+mod tree;
+mod upkeep;
+
+use std::{
+    net::TcpListener,
+    sync::{Arc, mpsc},
+    thread,
+};
+
+use anyhow::{Context, Result};
+use parking_lot::Mutex;
+
+use crate::status::Status;
+pub use crate::{
+    arguments::{Arguments, Paths, Role},
+    follower::Follower,
+    primary::Primary,
+    problem::Cause,
+    state::Received,
+};
+
+/// Runs the mover. It blocks, and returns only if it cannot start.
+///
+/// It handles no signals. The caller may exit the process at any moment: the next start finishes an interrupted restore.
+pub fn run(arguments: Arguments) -> Result<()> {
+    let address = arguments.status_listen;
+    let listener =
+        TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))?;
+    run_with(arguments, listener)
+}
+
+fn run_with(arguments: Arguments, status_listener: TcpListener) -> Result<()> {
+    let status = Arc::new(Mutex::new(Status::default()));
+    match arguments.role {
+        Role::Follower => {
+            let source = arguments.source.context("a follower needs --source")?;
+            let follower = Follower::open(arguments.paths, &source)?;
+            let (trigger, requests) = mpsc::sync_channel(1);
+            *status.lock() = Status {
+                ready: true,
+                as_of: follower.as_of(),
+                problem: None,
+                trigger: Some(trigger),
+            };
+            status::start(status_listener, status.clone())?;
+            schedule::follow(follower, arguments.interval, &requests, &status)
+        }
+        Role::Primary => {
+            status::start(status_listener, status.clone())?;
+            Primary::start(arguments.paths, arguments.listen)?;
+            status.lock().ready = true;
+        }
+        Role::Idle => {
+            status.lock().ready = true;
+            status::start(status_listener, status)?;
+        }
+    }
+    loop {
+        thread::park();
+    }
+}

@@ -1,0 +1,80 @@
+//! Restores the content of a regular file in place, chunk by chunk.
+
+use std::{
+    fs::{File, Metadata},
+    io,
+    os::unix::fs::FileExt,
+    path::Path,
+};
+
+use anyhow::Result;
+use rustic_core::{DataId, repofile::Node};
+use rustix::fs::{Mode, OFlags};
+
+use crate::{
+    attributes,
+    local::id_of,
+    store::{CHUNK_BYTES, Indexed},
+    tree,
+};
+
+static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
+
+/// Opens or creates a file, never through a symlink. A new file is private until it has its attributes.
+pub(crate) fn open(path: &Path) -> io::Result<File> {
+    let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    Ok(rustix::fs::open(path, flags, Mode::RUSR | Mode::WUSR)?.into())
+}
+
+pub(crate) fn size(repository: &Indexed, node: &Node) -> Result<u64> {
+    tree::chunks(node)
+        .iter()
+        .map(|chunk| Ok(tree::chunk_length(repository, chunk)? as u64))
+        .sum()
+}
+
+/// Whether a file is still as the restore of `node` left it.
+pub(crate) fn is_untouched(repository: &Indexed, found: &Metadata, node: &Node) -> bool {
+    node.is_file()
+        && attributes::has_mtime(found, node)
+        && size(repository, node).is_ok_and(|size| size == found.len())
+}
+
+/// Writes the chunks that differ. `known` are the chunks that the file has now; without them the file is read and compared.
+pub(crate) fn write(
+    repository: &Indexed,
+    file: &File,
+    node: &Node,
+    known: Option<&[DataId]>,
+) -> Result<()> {
+    let (old_size, new_size) = (file.metadata()?.len(), size(repository, node)?);
+    if old_size != new_size {
+        file.set_len(new_size)?;
+    }
+    let (mut offset, mut known_offset) = (0, 0);
+    for (position, chunk) in tree::chunks(node).iter().enumerate() {
+        let length = tree::chunk_length(repository, chunk)?;
+        let known_chunk = known.and_then(|known| known.get(position));
+        let is_present = match known {
+            Some(_) => known_chunk == Some(chunk) && known_offset == offset,
+            None => offset + length as u64 <= old_size && has_chunk(file, offset, length, chunk)?,
+        };
+        if !is_present {
+            let data = tree::read_chunk(repository, chunk)?;
+            // Zeros beyond the old end stay a hole.
+            if offset < old_size || ZEROS.get(..data.len()) != Some(&data[..]) {
+                file.write_all_at(&data, offset)?;
+            }
+        }
+        offset += length as u64;
+        known_offset +=
+            known_chunk.map_or(Ok(0), |chunk| tree::chunk_length(repository, chunk))? as u64;
+    }
+    Ok(())
+}
+
+fn has_chunk(file: &File, offset: u64, length: usize, chunk: &DataId) -> io::Result<bool> {
+    let mut data = vec![0; length];
+    file.read_exact_at(&mut data, offset)?;
+    Ok(id_of(&data) == **chunk)
+}

@@ -1,0 +1,100 @@
+//! Bounded dialing, accepting and reading of TCP connections.
+
+use std::{
+    io::{self, Read},
+    net::{TcpListener, TcpStream, ToSocketAddrs},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    thread,
+    time::{Duration, Instant},
+};
+
+/// The wait for a TCP connection: room for two lost SYN packets.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause after a failed `accept`, so that a lack of descriptors does not take a whole core.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// A bounded number of slots.
+pub(crate) struct Slots {
+    taken: Arc<AtomicUsize>,
+    limit: usize,
+}
+
+/// A taken slot, which is free again when dropped.
+pub(crate) struct Slot(Arc<AtomicUsize>);
+
+impl Slots {
+    pub(crate) fn new(limit: usize) -> Self {
+        Self {
+            taken: Arc::default(),
+            limit,
+        }
+    }
+
+    pub(crate) fn take(&self) -> Option<Slot> {
+        let next = |taken| (taken < self.limit).then_some(taken + 1);
+        self.taken
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, next)
+            .ok()?;
+        Some(Slot(self.taken.clone()))
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+pub(crate) fn dial(address: &str) -> io::Result<TcpStream> {
+    let mut outcome = Err(io::Error::other("the name has no address"));
+    for address in address.to_socket_addrs()? {
+        outcome = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
+        if outcome.is_ok() {
+            break;
+        }
+    }
+    outcome
+}
+
+/// Handles each connection in a thread, and closes connections beyond `limit`.
+pub(crate) fn serve(
+    listener: &TcpListener,
+    limit: usize,
+    handle: impl Fn(TcpStream) + Send + Sync + 'static,
+) -> ! {
+    let (slots, handle) = (Slots::new(limit), Arc::new(handle));
+    loop {
+        let accepted = listener.accept().and_then(|(stream, _)| {
+            let Some(slot) = slots.take() else {
+                return Ok(());
+            };
+            let handle = handle.clone();
+            let work = move || {
+                handle(stream);
+                drop(slot);
+            };
+            thread::Builder::new().spawn(work).map(drop)
+        });
+        if let Err(error) = accepted {
+            tracing::warn!(%error, "cannot accept a connection");
+            thread::sleep(ACCEPT_PAUSE);
+        }
+    }
+}
+
+/// A reader whose reads all end by one deadline, however slowly the peer sends.
+pub(crate) struct Until<'a>(pub &'a TcpStream, pub Instant);
+
+impl Read for Until<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let left = self.1.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        self.0.set_read_timeout(Some(left))?;
+        self.0.read(buffer)
+    }
+}

@@ -1,0 +1,104 @@
+//! The causes of a failed copy, each with its remedy.
+
+use std::{fmt, io, panic};
+
+use anyhow::{Result, anyhow};
+use rustic_core::RusticError;
+
+/// The length of a problem's message: it ends up in a condition of a Kubernetes object.
+const MAX_MESSAGE_CHARS: usize = 300;
+
+/// The cause of a failed copy. An error carries it as context: `error.downcast_ref::<Cause>()`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    Unreachable,
+    NoSecret,
+    WrongSecret,
+    OtherDataset,
+    Interrupted,
+    PrimaryFailed,
+    Invalid,
+    Damaged,
+    StoreFull,
+    StoreFailed,
+    VolumeFull,
+    VolumeFailed,
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Unreachable => "the primary is unreachable; check its mover and the gateways",
+            Self::NoSecret => "the secret is missing or empty; check the Secret of the mover",
+            Self::WrongSecret => "the primary has another secret; give both clusters the same secret",
+            Self::OtherDataset => {
+                "the primary has another dataset, so this follower keeps its data; \
+                 promote the cluster with the right data, or delete this follower's claims to discard its data"
+            }
+            Self::Interrupted => "the transfer was interrupted and is retried; check the network if this lasts",
+            Self::PrimaryFailed => "the primary could not make the copy; remove the cause there",
+            Self::Invalid => "the copy is invalid and was refused; check that both clusters have the same claims",
+            Self::Damaged => "the copy is damaged and is fetched again; check the store's disk if this lasts",
+            Self::StoreFull => "the store's volume is full; enlarge its claim",
+            Self::StoreFailed => "the store cannot be used; check its claim",
+            Self::VolumeFull => "a volume is full; enlarge its claim",
+            Self::VolumeFailed => "a volume cannot be written; check its claim and permissions",
+        })
+    }
+}
+
+pub(crate) fn cause(error: &anyhow::Error) -> Option<Cause> {
+    error.downcast_ref().copied()
+}
+
+/// Gives an error without a cause the cause `full` if space ran out, and `otherwise` if not.
+pub(crate) fn classify(error: anyhow::Error, full: Cause, otherwise: Cause) -> anyhow::Error {
+    if cause(&error).is_some() {
+        return error;
+    }
+    let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
+    let is_full = matches!(
+        kind,
+        Some(io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+    );
+    error.context(if is_full { full } else { otherwise })
+}
+
+pub(crate) fn of_store(error: anyhow::Error) -> anyhow::Error {
+    classify(error, Cause::StoreFull, Cause::StoreFailed)
+}
+
+/// An error of rustic on one line.
+#[allow(
+    clippy::needless_pass_by_value,
+    clippy::boxed_local,
+    reason = "the signature that `map_err` needs"
+)]
+pub(crate) fn of_rustic(error: Box<RusticError>) -> anyhow::Error {
+    anyhow!(error.display_log())
+}
+
+pub(crate) fn damaged(error: Box<RusticError>) -> anyhow::Error {
+    of_rustic(error).context(Cause::Damaged)
+}
+
+/// Turns a panic into an error: rustic panics on some malformed repositories.
+pub(crate) fn contain<T>(step: impl FnOnce() -> Result<T>) -> Result<T> {
+    panic::catch_unwind(panic::AssertUnwindSafe(step))
+        .unwrap_or_else(|_| Err(anyhow!("the repository is malformed").context(Cause::Damaged)))
+}
+
+/// Cause, remedy and details on one bounded line.
+pub(crate) fn message(error: &anyhow::Error) -> String {
+    format!("{error:#}")
+        .chars()
+        .map(|character| {
+            if character.is_control() {
+                ' '
+            } else {
+                character
+            }
+        })
+        .take(MAX_MESSAGE_CHARS)
+        .collect()
+}

@@ -1,0 +1,52 @@
+//! The messages after the handshake. The primary offers, the follower requests, and then the primary uses the follower's
+//! repository, one call at a time. No call deletes or overwrites a file.
+
+use rustic_core::{FileType, Id, repofile::MasterKey};
+use serde::{Deserialize, Serialize};
+
+/// A message of the primary.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Call {
+    Offer {
+        dataset: Id,
+    },
+    /// Answered with a JSON list of ids and sizes as the body.
+    List {
+        kind: FileType,
+    },
+    /// Answered with the bytes as the body.
+    Read {
+        kind: FileType,
+        id: Id,
+        range: Option<Range>,
+    },
+    /// Has the file as its body.
+    Write {
+        kind: FileType,
+        id: Id,
+    },
+    /// The snapshot contains every file.
+    Complete {
+        snapshot: Id,
+    },
+    Failed {
+        reason: String,
+    },
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Range {
+    pub offset: u32,
+    pub length: u32,
+}
+
+/// The follower's answer to an offer.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Request {
+    /// The master key of the follower's repository.
+    pub key: MasterKey,
+    pub parent: Option<Id>,
+}
+
+/// The follower's answer to a call of its repository.
+pub(crate) type Reply = Result<(), String>;

@@ -1,0 +1,70 @@
+//! The follower's repository as the primary sees it.
+
+use std::{sync::Arc, time::Duration};
+
+use anyhow::{Result, anyhow, bail};
+use bytes::Bytes;
+use parking_lot::Mutex;
+use rustic_core::{FileType, Id};
+
+use crate::{
+    backend::Files,
+    link::Link,
+    protocol::{Call, Range, Reply},
+};
+
+/// The wait for a living follower's answer: a write and an fsync on a disk that stalls.
+pub(crate) const REPLY_PATIENCE: Duration = Duration::from_mins(2);
+
+pub(crate) struct Remote {
+    link: Arc<Link>,
+    /// Whether every call so far had its reply. The lock gives each call the link until its reply.
+    in_step: Mutex<bool>,
+}
+
+impl Remote {
+    pub(crate) fn new(link: Arc<Link>) -> Self {
+        Self {
+            link,
+            in_step: Mutex::new(true),
+        }
+    }
+
+    fn call(&self, call: &Call, body: &[Bytes]) -> Result<Vec<u8>> {
+        let mut in_step = self.in_step.lock();
+        if !std::mem::take(&mut *in_step) {
+            bail!("an earlier call had no reply");
+        }
+        self.link.send(call, body)?;
+        let (reply, body) = self.link.receive::<Reply>(REPLY_PATIENCE)?;
+        *in_step = true;
+        reply.map(|()| body).map_err(|reason| anyhow!(reason))
+    }
+}
+
+impl Files for Remote {
+    fn list(&self, kind: FileType) -> Result<Vec<(Id, u32)>> {
+        Ok(serde_json::from_slice(
+            &self.call(&Call::List { kind }, &[])?,
+        )?)
+    }
+
+    fn read(&self, kind: FileType, id: &Id, range: Option<Range>) -> Result<Vec<u8>> {
+        self.call(
+            &Call::Read {
+                kind,
+                id: *id,
+                range,
+            },
+            &[],
+        )
+    }
+
+    fn write(&self, kind: FileType, id: &Id, content: &[Bytes]) -> Result<()> {
+        self.call(&Call::Write { kind, id: *id }, content).map(drop)
+    }
+
+    fn remove(&self, _kind: FileType, _id: &Id) -> Result<()> {
+        bail!("a primary deletes nothing in a follower's repository")
+    }
+}

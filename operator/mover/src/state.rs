@@ -1,0 +1,63 @@
+//! The state of a store. It is one file, so that each transition is one atomic write.
+
+use std::{fs, io, path::Path, time::SystemTime};
+
+use anyhow::{Context, Result};
+use rustic_core::Id;
+use serde::{Deserialize, Serialize};
+
+use crate::{disk, problem::of_store};
+
+const FILE: &str = "state.json";
+const DRAFT: &str = "state.json.new";
+
+/// A complete copy in a follower's store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Received {
+    pub(crate) dataset: Id,
+    pub(crate) snapshot: Id,
+    /// The moment at which the follower requested the copy.
+    pub(crate) as_of: SystemTime,
+}
+
+/// The size of a repository.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Size {
+    pub pack_bytes: u64,
+    pub index_files: usize,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct State {
+    /// The dataset of the volumes. A copy of another dataset is refused.
+    pub dataset: Option<Id>,
+    /// The last good copy. Without `pending`, the volumes equal it.
+    pub good: Option<Received>,
+    /// The marker of a restore that has begun and not ended.
+    pub pending: Option<Received>,
+    /// The volumes were a primary's and have no copy in the store.
+    pub ahead: bool,
+    /// The store lost files, so no snapshot in it is fit to be a parent.
+    pub repaired: bool,
+    /// The size after the last prune.
+    pub pruned: Size,
+}
+
+pub(crate) fn load(store: &Path) -> Result<State> {
+    let path = store.join(FILE);
+    let state = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(State::default()),
+        content => content.and_then(|content| Ok(serde_json::from_slice(&content)?)),
+    };
+    state
+        .with_context(|| path.display().to_string())
+        .map_err(of_store)
+}
+
+pub(crate) fn save(store: &Path, state: &State) -> Result<()> {
+    let content = serde_json::to_vec(state)?;
+    disk::create_directory(store)
+        .and_then(|()| disk::write_atomically(&store.join(DRAFT), &store.join(FILE), &[content]))
+        .map_err(|error| of_store(error.into()))
+}

@@ -1,0 +1,136 @@
+//! The store: a restic repository and the state next to it.
+
+use std::path::{Path, PathBuf};
+
+use aes256ctr_poly1305aes::{Aes256CtrPoly1305Aes, aead::Aead};
+use anyhow::{Result, anyhow};
+use rustic_core::{
+    Credentials, FileType, Id, IndexedFullStatus, KeyOptions, OpenStatus, Repository,
+    repofile::{Chunker, ConfigFile, KeyFile, MasterKey},
+};
+
+use crate::{
+    backend::{self, Files},
+    handshake::random,
+    local::{Local, id_of},
+    problem::{damaged, of_rustic, of_store},
+    state::{self, State},
+};
+
+/// The password for `restic`. It is no secret: the store holds the same data as the volumes next to it.
+const PASSWORD: &str = "hanse";
+/// The cost of scrypt is negligible, since a public password needs no protection from guessing.
+const SCRYPT_COST: u32 = 16;
+/// The sizes that restic's key files have.
+const SALT_BYTES: usize = 64;
+const NONCE_BYTES: usize = 16;
+/// The version of restic's format that has compression.
+const FORMAT_VERSION: u32 = 2;
+/// An irreducible polynomial of degree 53. restic requires it in a config, but chunks of a fixed size do not use it.
+const POLYNOMIAL: u64 = 0x003D_A335_8B4D_C173;
+/// The mean size of restic's chunks. A fixed size suits files that change in place or grow, and costs no rolling hash.
+pub(crate) const CHUNK_BYTES: usize = 1 << 20;
+/// A primary holds about six packs for each follower, 48 MiB.
+const PACK_BYTES: u32 = 8 << 20;
+/// The fastest regular level of zstd.
+const COMPRESSION: i32 = 1;
+
+pub(crate) type Indexed = Repository<IndexedFullStatus>;
+
+pub(crate) struct Store {
+    directory: PathBuf,
+    pub files: Local,
+    state: State,
+}
+
+impl Store {
+    pub(crate) fn open(directory: &Path) -> Result<Self> {
+        let files = Local(directory.join("repository"));
+        files
+            .clear_drafts()
+            .map_err(|error| of_store(error.into()))?;
+        Ok(Self {
+            directory: directory.to_owned(),
+            files,
+            state: state::load(directory)?,
+        })
+    }
+
+    pub(crate) fn state(&self) -> State {
+        self.state
+    }
+
+    /// Changes the state, on disk first.
+    pub(crate) fn update(&mut self, change: impl FnOnce(&mut State)) -> Result<()> {
+        let mut state = self.state;
+        change(&mut state);
+        if state != self.state {
+            state::save(&self.directory, &state)?;
+            self.state = state;
+        }
+        Ok(())
+    }
+
+    /// Opens the repository, and creates it at the first use.
+    pub(crate) fn repository(&self) -> Result<Repository<OpenStatus>> {
+        let open = || {
+            if self.files.list(FileType::Config)?.is_empty() {
+                return create(&self.files);
+            }
+            let credentials = Credentials::Password(PASSWORD.to_owned());
+            backend::repository(self.files.clone())?
+                .open(&credentials)
+                .map_err(of_rustic)
+        };
+        open().map_err(of_store)
+    }
+
+    pub(crate) fn indexed(&self) -> Result<Indexed> {
+        self.repository()?.to_indexed().map_err(damaged)
+    }
+}
+
+/// Writes the config last, so that an interrupted creation starts again.
+fn create(files: &Local) -> Result<Repository<OpenStatus>> {
+    for (id, _) in files.list(FileType::Key)? {
+        files.remove(FileType::Key, &id)?;
+    }
+    let key = MasterKey::new();
+    let key_file = key_file(&key)?;
+    files.write(FileType::Key, &id_of(&key_file), &[key_file.into()])?;
+    let config = ConfigFile {
+        chunker: Some(Chunker::FixedSize),
+        chunk_size: Some(CHUNK_BYTES),
+        compression: Some(COMPRESSION),
+        datapack_size: Some(PACK_BYTES),
+        datapack_growfactor: Some(0),
+        treepack_growfactor: Some(0),
+        extra_verify: Some(false),
+        ..ConfigFile::new(FORMAT_VERSION, Id::random().into(), POLYNOMIAL)
+    };
+    backend::repository(files.clone())?
+        .init_with_config(&Credentials::Masterkey(key), &KeyOptions::default(), config)
+        .map_err(of_rustic)
+}
+
+/// The key file for `PASSWORD`. A key file of rustic's making would take 128 MiB for scrypt at each use.
+fn key_file(key: &MasterKey) -> Result<Vec<u8>> {
+    let mut file = KeyFile {
+        hostname: None,
+        username: None,
+        created: None,
+        kdf: "scrypt".to_owned(),
+        n: SCRYPT_COST,
+        r: 1,
+        p: 1,
+        data: Vec::new(),
+        salt: random::<SALT_BYTES>()?.to_vec(),
+    };
+    let derived: [Vec<u8>; 3] = file.kdf_key(&PASSWORD).map_err(of_rustic)?.to_keys().into();
+    let nonce = random::<NONCE_BYTES>()?;
+    let sealed = Aes256CtrPoly1305Aes::new(derived.concat().as_slice().into())
+        .encrypt(&nonce.into(), serde_json::to_vec(key)?.as_slice())
+        .map_err(|_| anyhow!("cannot encrypt the master key"))?;
+    file.data = [nonce.as_slice(), &sealed].concat();
+    Ok(serde_json::to_vec(&file)?)
+}

@@ -1,0 +1,156 @@
+//! Copies that succeed, and promotions.
+
+use std::{
+    ffi::OsStr,
+    fs::{self, File, Permissions},
+    os::unix::{
+        ffi::OsStrExt,
+        fs::{FileExt, PermissionsExt, lchown, symlink},
+    },
+};
+
+use rustic_core::FileType;
+
+use super::{Site, noise, pair};
+use crate::store::CHUNK_BYTES;
+
+#[test]
+fn a_copy_has_the_owners_modes_links_and_deletions_of_the_primary() {
+    let (primary, source, replica) = pair();
+    primary.write("deep/er/program", "text");
+    primary.write("empty", "");
+    primary.write("zeros", vec![0; CHUNK_BYTES + 1]);
+    fs::write(
+        primary.path("").join(OsStr::from_bytes(b"odd \\\"\n\xff")),
+        "name",
+    )
+    .unwrap();
+    symlink("/nowhere", primary.path("link")).unwrap();
+    fs::hard_link(primary.path("file"), primary.path("twin")).unwrap();
+    if rustix::process::geteuid().is_root() {
+        for name in ["", "link", "deep/er/program"] {
+            lchown(primary.path(name), Some(1234), Some(5678)).unwrap();
+        }
+    }
+    fs::set_permissions(
+        primary.path("deep/er/program"),
+        Permissions::from_mode(0o4551),
+    )
+    .unwrap();
+    fs::set_permissions(primary.path("deep"), Permissions::from_mode(0o1770)).unwrap();
+    replica.write("extra/file", "stale");
+    let mut follower = replica.follow(&source);
+    follower.copy_once().unwrap();
+    assert_eq!(replica.listing(), primary.listing());
+
+    fs::remove_dir_all(primary.path("deep")).unwrap();
+    primary.write("deep", "a file now");
+    fs::remove_file(primary.path("twin")).unwrap();
+    primary.write("twin", "first");
+    primary.write("file", "apart");
+    primary.write("zeros", [0]);
+    follower.copy_once().unwrap();
+    assert_eq!(replica.listing(), primary.listing());
+    assert_eq!(replica.files(FileType::Snapshot).len(), 1);
+}
+
+#[test]
+fn a_change_that_keeps_size_and_mtime_transfers_one_chunk() {
+    let (primary, source, replica) = pair();
+    let stored = || replica.files(FileType::Pack).values().sum::<u32>() as usize;
+    primary.write("large", noise(4 * CHUNK_BYTES));
+    replica.follow(&source).copy_once().unwrap();
+    let before = stored();
+
+    let file = File::options()
+        .write(true)
+        .open(primary.path("large"))
+        .unwrap();
+    let mtime = file.metadata().unwrap().modified().unwrap();
+    file.write_all_at(b"changed", 2 * CHUNK_BYTES as u64)
+        .unwrap();
+    file.set_modified(mtime).unwrap();
+    replica.follow(&source).copy_once().unwrap();
+    assert_eq!(replica.listing(), primary.listing());
+    assert_eq!((stored() - before) / CHUNK_BYTES, 1);
+}
+
+#[test]
+fn lost_and_found_is_neither_copied_nor_deleted() {
+    let (primary, source, replica) = pair();
+    primary.write("lost+found/theirs", "");
+    replica.write("lost+found/ours", "");
+    replica.follow(&source).copy_once().unwrap();
+    assert_eq!(
+        ["lost+found/theirs", "lost+found/ours"].map(|name| replica.path(name).exists()),
+        [false, true]
+    );
+}
+
+#[test]
+fn the_store_stays_bounded() {
+    let (primary, source, replica) = pair();
+    let mut follower = replica.follow(&source);
+    for round in 0..20 {
+        primary.write("file", round.to_string());
+        follower.copy_once().unwrap();
+    }
+    assert_eq!(replica.listing(), primary.listing());
+    let packs = replica.files(FileType::Pack).len();
+    assert!(packs <= 12, "{packs} packs");
+}
+
+#[test]
+fn a_promotion_finishes_a_pending_restore_and_keeps_later_writes() {
+    let (primary, source, replica) = pair();
+    primary.write("file", "second");
+    let copy = replica.follow(&source).transfer().unwrap();
+    replica
+        .store()
+        .update(|state| state.pending = Some(copy))
+        .unwrap();
+    replica.write("file", "sec");
+    let promoted = replica.serve();
+    assert_eq!(replica.listing(), primary.listing());
+
+    replica.write("file", "newer");
+    let newer = replica.listing();
+    replica.serve();
+    let mut demoted = replica.follow(&source);
+    demoted.resume().unwrap();
+    assert_eq!((demoted.as_of(), replica.listing()), (None, newer.clone()));
+
+    primary.follow(&promoted).copy_once().unwrap();
+    assert_eq!(primary.listing(), newer);
+}
+
+#[test]
+fn a_promotion_falls_back_to_the_last_good_copy() {
+    let (primary, source, replica) = pair();
+    let good = replica.listing();
+    primary.write("file", "second");
+    let copy = replica.follow(&source).transfer().unwrap();
+    replica
+        .store()
+        .update(|state| state.pending = Some(copy))
+        .unwrap();
+    replica.write("file", "sec");
+    fs::remove_file(
+        replica
+            .store()
+            .files
+            .path(FileType::Snapshot, &copy.snapshot),
+    )
+    .unwrap();
+    replica.serve();
+    assert_eq!(replica.listing(), good);
+}
+
+#[test]
+fn an_empty_follower_adopts_the_dataset_only_with_a_complete_copy() {
+    let (_primary, source, _) = pair();
+    let (other, replica) = (Site::new(), Site::new());
+    replica.follow(&other.serve()).transfer().unwrap();
+    replica.follow(&source).copy_once().unwrap();
+    assert_eq!(fs::read(replica.path("file")).unwrap(), b"first");
+}

@@ -1,0 +1,138 @@
+//! Reads and validates the untrusted tree of a copy.
+
+use std::{
+    collections::BTreeMap,
+    ffi::{OsStr, OsString},
+    fs,
+    os::unix::ffi::OsStrExt,
+    path::Path,
+};
+
+use anyhow::{Context, Result, anyhow};
+use bytes::Bytes;
+use rustic_core::{
+    DataId, Id, TreeId,
+    repofile::{BlobType, Node, NodeType, SnapshotFile},
+};
+
+use crate::{
+    problem::{Cause, damaged},
+    store::{CHUNK_BYTES, Indexed},
+};
+
+/// The nesting of directories. Each level takes a stack frame on a follower and a descriptor on a primary.
+pub(crate) const MAX_DEPTH: usize = 256;
+/// The entries of a copy, about the inodes of a terabyte of ext4. Shared subtrees could otherwise multiply without end.
+const MAX_ENTRIES: usize = 64 << 20;
+
+pub(crate) type Entries = BTreeMap<OsString, Node>;
+
+/// Whether a name belongs to the file system. The mount points have depth 0.
+pub(crate) fn is_ignored(name: &OsStr, depth: usize) -> bool {
+    depth <= 1 && name == "lost+found"
+}
+
+pub(crate) fn root(repository: &Indexed, snapshot: Id) -> Result<TreeId> {
+    Ok(repository
+        .get_file::<SnapshotFile>(&snapshot.into())
+        .map_err(damaged)?
+        .tree)
+}
+
+/// The entries of a directory that are to be restored. Each name is one plain path component.
+pub(crate) fn entries(repository: &Indexed, tree: TreeId, depth: usize) -> Result<Entries> {
+    if depth > MAX_DEPTH {
+        return Err(invalid("directories are nested too deeply".to_owned()));
+    }
+    let mut entries = Entries::new();
+    for node in repository.get_tree(&tree).map_err(damaged)?.nodes {
+        let name = node.name().into_owned();
+        let bytes = name.as_bytes();
+        if matches!(bytes, b"" | b"." | b"..") || bytes.contains(&b'/') || bytes.contains(&0) {
+            return Err(invalid(format!("\"{}\" is no file name", node.name)));
+        }
+        if let Some(twin) = entries.insert(name, node) {
+            return Err(invalid(format!("the name \"{}\" occurs twice", twin.name)));
+        }
+    }
+    entries.retain(|name, node| {
+        let is_device = matches!(
+            node.node_type,
+            NodeType::Dev { .. } | NodeType::Chardev { .. } | NodeType::Socket
+        );
+        !is_device && !is_ignored(name, depth)
+    });
+    Ok(entries)
+}
+
+pub(crate) fn subtree(node: &Node) -> Result<TreeId> {
+    node.subtree
+        .ok_or_else(|| invalid(format!("the directory \"{}\" has no tree", node.name)))
+}
+
+pub(crate) fn chunks(node: &Node) -> &[DataId] {
+    node.content.as_deref().unwrap_or_default()
+}
+
+pub(crate) fn chunk_length(repository: &Indexed, chunk: &DataId) -> Result<usize> {
+    let length = usize::try_from(
+        repository
+            .get_index_entry(chunk)
+            .map_err(damaged)?
+            .data_length(),
+    )?;
+    if length > CHUNK_BYTES {
+        return Err(invalid(format!("a chunk has {length} bytes")));
+    }
+    Ok(length)
+}
+
+pub(crate) fn read_chunk(repository: &Indexed, chunk: &DataId) -> Result<Bytes> {
+    repository
+        .cat_blob(BlobType::Data, &chunk.to_hex())
+        .map_err(damaged)
+}
+
+/// Checks a whole copy before the first write. With `read_data`, it also decrypts every chunk.
+pub(crate) fn validate(
+    repository: &Indexed,
+    snapshot: Id,
+    volumes: &Path,
+    read_data: bool,
+) -> Result<()> {
+    let mut queue = vec![(root(repository, snapshot)?, 0)];
+    let mut count = 0;
+    while let Some((tree, depth)) = queue.pop() {
+        for (name, node) in entries(repository, tree, depth)? {
+            count += 1;
+            if count > MAX_ENTRIES {
+                return Err(invalid(format!("it has more than {MAX_ENTRIES} entries")));
+            }
+            if depth == 0 {
+                check_mount_point(volumes, &name, &node)?;
+            }
+            if node.is_dir() {
+                queue.push((subtree(&node)?, depth + 1));
+            }
+            for chunk in chunks(&node) {
+                chunk_length(repository, chunk)?;
+                if read_data {
+                    read_chunk(repository, chunk)?;
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn check_mount_point(volumes: &Path, name: &OsStr, node: &Node) -> Result<()> {
+    let exists = fs::symlink_metadata(volumes.join(name)).is_ok_and(|found| found.is_dir());
+    (exists && node.is_dir())
+        .then_some(())
+        .with_context(|| format!("\"{}\" is no volume of this follower", node.name))
+        .context(Cause::Invalid)
+}
+
+fn invalid(detail: String) -> anyhow::Error {
+    anyhow!(detail).context(Cause::Invalid)
+}

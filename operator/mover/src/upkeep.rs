@@ -1,0 +1,127 @@
+//! Keeps a follower's repository bounded and usable.
+
+use anyhow::Result;
+use rustic_core::{FileType, LimitOption, PruneOptions, RepairIndexOptions, repofile::IndexFile};
+
+use crate::{
+    backend::Files,
+    local::id_of,
+    problem::{Cause, of_rustic},
+    state::Size,
+    store::Store,
+};
+
+/// A prune is due when the packs have grown by a quarter, so that its cost is proportional to the bytes received.
+const GROWTH_DIVISOR: u64 = 4;
+/// The growth that is not worth a prune: two packs.
+const MIN_GROWTH_BYTES: u64 = 16 << 20;
+/// Each copy adds an index file, and the primary reads each index file with a round trip of its own.
+const MAX_NEW_INDEX_FILES: usize = 16;
+/// The unused share that a prune leaves, to avoid rewriting packs that are nearly full.
+const MAX_UNUSED_PERCENT: u64 = 10;
+/// The share that one prune rewrites. The store needs that much free room.
+const MAX_REPACK_PERCENT: u64 = 25;
+
+pub(crate) fn after_success(store: &mut Store) -> Result<()> {
+    forget(store)?;
+    let (now, then) = (size(store)?, store.state().pruned);
+    let growth = (then.pack_bytes / GROWTH_DIVISOR).max(MIN_GROWTH_BYTES);
+    if now.pack_bytes > then.pack_bytes + growth || has_many_index_files(store)? {
+        prune(store, MAX_REPACK_PERCENT)?;
+    }
+    Ok(())
+}
+
+pub(crate) fn after_failure(store: &mut Store, cause: Option<Cause>) -> Result<()> {
+    match cause {
+        Some(Cause::Unreachable | Cause::NoSecret | Cause::WrongSecret | Cause::OtherDataset) => {
+            return Ok(());
+        }
+        Some(Cause::StoreFull) => return forget(store).and_then(|()| prune(store, 0)),
+        Some(Cause::Damaged) => remove_damaged_files(store)?,
+        // The packs of an unfinished transfer enter the index, so that the next transfer does not send their blobs again.
+        Some(Cause::Interrupted | Cause::PrimaryFailed) => rebuild_index(store)?,
+        Some(Cause::Invalid | Cause::StoreFailed | Cause::VolumeFull | Cause::VolumeFailed)
+        | None => {}
+    }
+    forget(store)?;
+    if has_many_index_files(store)? {
+        prune(store, MAX_REPACK_PERCENT)?;
+    }
+    Ok(())
+}
+
+/// Removes the damaged files and their blobs from the index, so that the next copy brings those blobs again.
+pub(crate) fn remove_damaged_files(store: &mut Store) -> Result<()> {
+    store.update(|state| state.repaired = true)?;
+    let (files, repository) = (&store.files, store.repository()?);
+    for (id, _) in files.list(FileType::Pack)? {
+        if !files
+            .read(FileType::Pack, &id, None)
+            .is_ok_and(|content| id_of(&content) == id)
+        {
+            files.remove(FileType::Pack, &id)?;
+        }
+    }
+    for (id, _) in files.list(FileType::Index)? {
+        if repository.get_file::<IndexFile>(&id.into()).is_err() {
+            files.remove(FileType::Index, &id)?;
+        }
+    }
+    rebuild_index(store)
+}
+
+fn rebuild_index(store: &Store) -> Result<()> {
+    store
+        .repository()?
+        .repair_index(&RepairIndexOptions::default(), false)
+        .map_err(of_rustic)
+}
+
+/// Removes every snapshot but the last good copy and the pending copy.
+fn forget(store: &Store) -> Result<()> {
+    let state = store.state();
+    for (id, _) in store.files.list(FileType::Snapshot)? {
+        if ![state.good, state.pending]
+            .iter()
+            .flatten()
+            .any(|copy| copy.snapshot == id)
+        {
+            store.files.remove(FileType::Snapshot, &id)?;
+        }
+    }
+    Ok(())
+}
+
+fn prune(store: &mut Store, repack_percent: u64) -> Result<()> {
+    // Nothing else uses the repository between two transfers, so packs can go at once.
+    let options = PruneOptions::default()
+        .instant_delete(true)
+        .fast_repack(true)
+        .max_unused(LimitOption::Percentage(MAX_UNUSED_PERCENT))
+        .max_repack(LimitOption::Percentage(repack_percent));
+    let repository = store.repository()?;
+    let plan = repository
+        .prune_plan(&options)
+        .map_err(crate::problem::damaged)?;
+    repository.prune(&options, plan).map_err(of_rustic)?;
+    let pruned = size(store)?;
+    store.update(|state| state.pruned = pruned)
+}
+
+fn has_many_index_files(store: &Store) -> Result<bool> {
+    Ok(store.files.list(FileType::Index)?.len()
+        > store.state().pruned.index_files + MAX_NEW_INDEX_FILES)
+}
+
+fn size(store: &Store) -> Result<Size> {
+    Ok(Size {
+        pack_bytes: store
+            .files
+            .list(FileType::Pack)?
+            .iter()
+            .map(|(_, size)| u64::from(*size))
+            .sum(),
+        index_files: store.files.list(FileType::Index)?.len(),
+    })
+}
