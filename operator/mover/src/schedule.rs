@@ -59,7 +59,7 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
     };
     match problem {
         Some(problem) if previous.as_ref() != Some(&problem) => {
-            tracing::warn!(problem, "the copy failed")
+            tracing::warn!(problem, "the copy failed");
         }
         None if previous.is_some() => tracing::info!("copies succeed again"),
         _ => {}
