@@ -132,6 +132,43 @@ spec:
                 - Refuse
                 - Force
                 type: string
+              data:
+                description: Makes the standbys of a `Single` workload keep copies of its data, so that the data follows a move or a failover. It needs `failover.standby` and gateways.
+                properties:
+                  acceptLoss:
+                    description: The `status.data.epoch` of a lost primary that a copy of any age may replace. `kubectl hanse accept-loss` sets it.
+                    format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
+                    type: integer
+                  driver:
+                    description: '`Volumes` copies the files of all claims at an interval. `CloudNativePG` streams the log of the one `Cluster` in `manifests`.'
+                    enum:
+                    - Volumes
+                    - CloudNativePG
+                    type: string
+                  interval:
+                    description: 'The time between two copies of driver `Volumes`: `1s` to `168h`; default `1m`.'
+                    maxLength: 6
+                    pattern: ^[0-9]{1,5}[smh]$
+                    type: string
+                  maxLoss:
+                    description: 'The largest lag at which a copy takes over from a lost primary by itself: at least `interval` plus `10s`. Default: `30s` plus three intervals. An older copy waits for `kubectl hanse accept-loss`.'
+                    maxLength: 6
+                    pattern: ^[0-9]{1,5}[smh]$
+                    type: string
+                  resync:
+                    additionalProperties:
+                      format: int64
+                      maximum: 9007199254740991
+                      minimum: 0
+                      type: integer
+                    description: Members whose copy is to be deleted and made again, each with the `epoch` of that copy in `status.data.copies`. At most 32. `kubectl hanse resync` sets it.
+                    maxProperties: 32
+                    type: object
+                required:
+                - driver
+                type: object
               failover:
                 description: When a part of it leaves a member.
                 properties:
@@ -987,7 +1024,7 @@ spec:
             description: Where the workload runs, as the federation last decided and the hosts last reported.
             properties:
               conditions:
-                description: '`Ready`: every replica is. `Placed`: every replica has a host. `Compliant`: every host is within the domicile and granted. `Survivable`: it survives the loss of any one member, or of what `placement.survive` says. `Protected`, only with claims: a failover would keep their data. `Progressing`: hosts are being changed. `Stalled`: nothing will change unless someone acts.'
+                description: '`Ready`: every replica is. `Placed`: every replica has a host. `Compliant`: every host is within the domicile and granted. `Survivable`: it survives the loss of any one member, or of what `placement.survive` says. `Protected`, only with claims or `spec.data`: a failover would keep the data. `Progressing`: hosts are being changed. `Stalled`: nothing will change unless someone acts.'
                 items:
                   description: One aspect of the state of an object, as last observed.
                   properties:
@@ -1036,6 +1073,80 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              data:
+                description: The primary and the copies, with `spec.data`.
+                properties:
+                  consistency:
+                    description: '`Transactional`: a copy is the database at one moment. `Live`: files are read one by one while the application writes, except in the last copy of a planned move.'
+                    maxLength: 32
+                    type: string
+                  copies:
+                    description: The copies in other members, at most 32.
+                    items:
+                      description: The copy in one member.
+                      properties:
+                        asOf:
+                          description: The copy has all writes before this time.
+                          format: date-time
+                          type: string
+                        epoch:
+                          description: The epoch at which the member got this role.
+                          format: int64
+                          maximum: 9007199254740991
+                          minimum: 0
+                          type: integer
+                        lagSeconds:
+                          description: The age of the copy when this status was written, in seconds.
+                          format: int64
+                          maximum: 9007199254740991
+                          minimum: 0
+                          type: integer
+                        member:
+                          description: The member.
+                          maxLength: 63
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        message:
+                          description: Why copying fails, or the next step for the user. At most 1024 characters.
+                          maxLength: 1024
+                          type: string
+                        state:
+                          description: '`Pending`: the first copy is not complete. `Current`: its lag is within `maxLoss`. `Behind`: it is not. `Diverged`: the data of a former primary, kept until `kubectl hanse resync`. `Lost`: the member''s lease has ended.'
+                          enum:
+                          - Pending
+                          - Current
+                          - Behind
+                          - Diverged
+                          - Lost
+                          type: string
+                      required:
+                      - epoch
+                      - member
+                      - state
+                      type: object
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - member
+                    x-kubernetes-list-type: map
+                  epoch:
+                    description: The epoch at which that member became the primary.
+                    format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
+                    type: integer
+                  primary:
+                    description: The member that takes writes or, during a move, took them last.
+                    maxLength: 63
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                required:
+                - consistency
+                - epoch
+                - primary
+                type: object
               desired:
                 default: 0
                 description: Replicas asked for, over all members.

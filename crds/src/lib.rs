@@ -49,12 +49,13 @@ pub use policy::{
 };
 pub use question::{Loss, Question};
 pub use workload::{
-    Adopt, Conflicts, Division, Exclusion, FailbackRules, FailoverRules, FailureDomain,
-    FederatedWorkload, FederatedWorkloadSpec, FederatedWorkloadStatus, FencedBy, Fencing,
-    HealthRule, ImagePreference, LabelExpression, LabelOperator, MemberSelector, NEVER,
-    OnDisconnect, OnImmutable, OverriddenManifests, Override, PatchOperation, PatchOperator,
-    Placement, PlacementMode, PlacementState, PlacementStatus, Preference, PricePreference,
-    Rebalance, Reference, ReferenceKind, ReplicasAt, Requirements, ScaledObject, Spread,
-    StandbyStatus, SurgeWhen, Survives, Toleration, TrafficPolicy, TrafficProbe, TrafficRoute,
-    TrafficStatus, TrafficTarget, UpdateRules, VolumePolicy, Volumes, Weight,
+    Adopt, Conflicts, CopyState, CopyStatus, DataDriver, DataRules, DataStatus, Division,
+    Exclusion, FailbackRules, FailoverRules, FailureDomain, FederatedWorkload,
+    FederatedWorkloadSpec, FederatedWorkloadStatus, FencedBy, Fencing, HealthRule, ImagePreference,
+    LabelExpression, LabelOperator, MemberSelector, NEVER, OnDisconnect, OnImmutable,
+    OverriddenManifests, Override, PatchOperation, PatchOperator, Placement, PlacementMode,
+    PlacementState, PlacementStatus, Preference, PricePreference, Rebalance, Reference,
+    ReferenceKind, ReplicasAt, Requirements, ScaledObject, Spread, StandbyStatus, SurgeWhen,
+    Survives, Toleration, TrafficPolicy, TrafficProbe, TrafficRoute, TrafficStatus, TrafficTarget,
+    UpdateRules, VolumePolicy, Volumes, Weight,
 };

@@ -88,6 +88,15 @@ pub(crate) fn by_reason(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
+/// Epochs by the name of a member.
+pub(crate) fn epoch_by_member(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": 32,
+        "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": MAX_SAFE_INTEGER},
+    })
+}
+
 /// Quantities by the name of what is limited.
 pub(crate) fn quota(_: &mut SchemaGenerator) -> Schema {
     json_schema!({

@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 mod bundle;
+mod data;
 mod failover;
 mod overrides;
 mod placement;
@@ -14,6 +15,7 @@ mod status;
 mod traffic;
 
 pub use bundle::{Bundle, Companion, WorkloadRef};
+pub use data::{CopyState, CopyStatus, DataDriver, DataRules, DataStatus};
 pub use failover::{FailbackRules, FailoverRules, FencedBy, NEVER, OnDisconnect, SurgeWhen};
 pub use overrides::{OverriddenManifests, Override, PatchOperation, PatchOperator};
 pub use placement::{
@@ -194,6 +196,11 @@ pub struct FederatedWorkloadSpec {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub traffic: Vec<TrafficRoute>,
+
+    /// Makes the standbys of a `Single` workload keep copies of its data, so that the data follows a move or a failover. It needs
+    /// `failover.standby` and gateways.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data: Option<DataRules>,
 }
 
 /// When the objects of a kind are healthy, as expressions of CEL about `object`, which is such an object as its host has it.

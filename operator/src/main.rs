@@ -29,6 +29,7 @@ async fn main() -> ExitCode {
         Action::Run(arguments) => run(*arguments).await,
         Action::Fence(arguments) => fence(arguments).await,
         Action::Gateway(arguments) => serve_gateway(arguments).await,
+        Action::Mover(arguments) => move_volumes(arguments).await,
         Action::Backup(volume) => back_up(volume).await,
         Action::Restore(volume) => restore(&volume),
         Action::Ready { addresses } => probe::await_ready(&addresses).await,
@@ -77,6 +78,19 @@ async fn fence(arguments: FenceArguments) -> anyhow::Result<()> {
     // reqwest requires a provider of cryptography even for plain HTTP.
     let _ = rustls::crypto::ring::default_provider().install_default();
     fence::run(arguments).await
+}
+
+/// Runs a mover until it is asked to stop. It may end at any point of a copy.
+#[expect(clippy::disallowed_methods, reason = "the simulator runs no mover")]
+async fn move_volumes(arguments: hanse_mover::Arguments) -> anyhow::Result<()> {
+    telemetry::init(LogFormat::Text)?;
+    let (result, ended) = tokio::sync::oneshot::channel();
+    // The runtime would wait for a blocking task of its own before the process ends.
+    std::thread::spawn(move || result.send(hanse_mover::run(arguments)));
+    tokio::select! {
+        ended = ended => ended.context("the mover has panicked")?,
+        () = stop_requested() => Ok(()),
+    }
 }
 
 /// Runs a gateway until it is asked to stop.

@@ -18,6 +18,7 @@
 //!   [`used`]: what others would lose with an object.
 //! - [`count`], [`autoscalers`]: replica counts. [`injected`]: fields that other controllers fill in. [`immutable`]: recreating objects.
 //! - [`prune`]: objects that left the list. [`claims`], [`old_claims`]: volumes that outlive their pods. [`bundle`]: the workloads of one chart.
+//! - [`copies`]: the state of the copies of data in this member.
 //! - [`protected`]: the objects of others that a workload gets only with their consent.
 //! - [`confine`]: keeps a workload inside its namespace. [`send`], [`applier`]: make the API server enforce that too.
 //! - [`marked`]: what is here although no inventory names it.
@@ -45,6 +46,7 @@ mod bundle;
 mod claims;
 mod confine;
 mod contest;
+mod copies;
 mod count;
 mod exposure;
 mod fences;

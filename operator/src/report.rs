@@ -22,6 +22,7 @@
 mod changes;
 mod checkpoint;
 mod conditions;
+mod data;
 mod federation;
 mod grants;
 mod member;

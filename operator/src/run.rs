@@ -24,7 +24,7 @@ use tracing::{info, warn};
 use crate::{
     cluster::{self, Answers, Elector},
     enter::{self, KeyStore, SharedIdentity, enter, recover},
-    environment::Environment,
+    environment::{Clock, Environment},
     identity::{self, KeptMembership},
     names::{self, Catalog, NameServer},
     ops::{
@@ -188,7 +188,13 @@ impl Entered {
         let uplink = self.uplink_settings(local_rx, role.clone(), answers.clone(), metrics.uplink);
         let uplink = attach(uplink, &stop, &mut tasks);
         passes.send_replace(Some(Passes::new(&self.credentials.key, &uplink)));
-        take_census(registry, &self.settings, &uplink, role)?;
+        take_census(
+            registry,
+            &self.settings,
+            &uplink,
+            role,
+            &self.environment.clock,
+        )?;
         let member = self.attachment(&uplink, &stop);
         tasks.spawn(keep_notes(member.clone()));
         serve_names(&member, registry, &mut tasks)?;
@@ -436,7 +442,12 @@ fn take_census(
     settings: &Settings,
     uplink: &Uplink,
     role: watch::Receiver<Role>,
+    clock: &Clock,
 ) -> anyhow::Result<()> {
+    let slices = uplink.slice();
+    let copies =
+        metrics::CopyMetrics::new(Box::new(move || slices.borrow().clone()), clock.clone())?;
+    registry.register(Box::new(copies))?;
     let (name, uplink) = (settings.name.clone(), uplink.clone());
     let census = move || {
         let attached = uplink.standing().borrow().attached;

@@ -44,6 +44,8 @@ pub enum Action {
     Fence(FenceArguments),
     /// Forward connections between the pods of this cluster and Services in other members.
     Gateway(gateway::GatewayArguments),
+    /// Copy the volumes of a workload between members.
+    Mover(hanse_mover::Arguments),
     /// Write the ledger to standard output, while the operator runs. It has all that users wrote, Secrets included: encrypt it.
     Backup(VolumeArguments),
     /// Put a backup from standard input onto the volume of a member, if no replica of the ledger is left anywhere.

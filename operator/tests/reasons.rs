@@ -66,6 +66,7 @@ fn every_reason_of_an_event_is_explained() {
 fn every_reason_of_a_workloads_conditions_is_explained() {
     let mut used = words(&read("src/report/conditions.rs"), '"');
     used.extend(words(&read("src/report/workload.rs"), '"'));
+    used.extend(words(&read("src/report/data.rs"), '"'));
     for module in [
         "src/observe/round.rs",
         "src/observe/workloads.rs",

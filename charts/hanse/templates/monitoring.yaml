@@ -102,5 +102,16 @@ spec:
               {{ "{{ $value }}" }} workload(s) of this member's owner have fewer replicas placed than they ask for.
               `kubectl hanse status` says for each member why it runs none of them.
             {{- include "hanse.runbook" (list .runbookUrl "workload-not-placed") | nindent 12 }}
+        - alert: HanseDataNotProtected
+          expr: hanse_data_protected == 0
+          for: 10m
+          labels:
+            severity: warning
+          annotations:
+            summary: A workload's data has had no current copy for ten minutes.
+            description: >-
+              A failover of {{ "{{ $labels.workload }}" }} would wait for you, or lose more than its maxLoss. Its condition Protected
+              names the cause, and hanse_data_lag_seconds has the lag of each copy.
+            {{- include "hanse.runbook" (list .runbookUrl "data-not-protected") | nindent 12 }}
 {{- end }}
 {{- end }}

@@ -6,7 +6,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::traffic::TrafficStatus;
+use super::{data::DataStatus, traffic::TrafficStatus};
 use crate::{
     condition::Condition,
     schema::{self, DNS_LABEL, MAX_SAFE_INTEGER, REASON},
@@ -39,6 +39,9 @@ pub struct FederatedWorkloadStatus {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub traffic: Vec<TrafficStatus>,
+    /// The primary and the copies, with `spec.data`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data: Option<DataStatus>,
     /// Replicas asked for, over all members.
     #[serde(default)]
     #[schemars(range(min = 0, max = 100_000_000))]
@@ -91,7 +94,7 @@ pub struct FederatedWorkloadStatus {
     pub excluded: Vec<Exclusion>,
     /// `Ready`: every replica is. `Placed`: every replica has a host. `Compliant`: every host is within the domicile and
     /// granted. `Survivable`: it survives the loss of any one member, or of what `placement.survive` says.
-    /// `Protected`, only with claims: a failover would keep their data. `Progressing`: hosts are being changed. `Stalled`: nothing will
+    /// `Protected`, only with claims or `spec.data`: a failover would keep the data. `Progressing`: hosts are being changed. `Stalled`: nothing will
     /// change unless someone acts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]

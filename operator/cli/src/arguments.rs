@@ -5,9 +5,9 @@ use hanse_crds::names::DEFAULT_NAMESPACE;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::{
-    audit, backup, check, completion, connect, cordon, diff, drain, explain, failure::Failure,
-    history, invite, members, outages, output::Streams, rebalance, recover, restore, revoke,
-    rotate_key, simulate, status, vote, wrap,
+    audit, backup, check, completion, connect, cordon, data, diff, drain, explain,
+    failure::Failure, history, invite, members, outages, output::Streams, rebalance, recover,
+    restore, revoke, rotate_key, simulate, status, vote, wrap,
 };
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, \
@@ -52,6 +52,8 @@ enum Command {
     Uncordon(cordon::Uncordon),
     Drain(drain::Drain),
     Rebalance(rebalance::Rebalance),
+    AcceptLoss(data::AcceptLoss),
+    Resync(data::Resync),
     Backup(backup::Backup),
     Restore(restore::Restore),
     Recover(recover::Recover),
@@ -96,6 +98,8 @@ impl Arguments {
                 let now = Timestamp::now();
                 rebalance::run(client, usual, &rebalance, now, streams).await
             }
+            Command::AcceptLoss(accept) => data::accept_loss(client, usual, &accept, streams).await,
+            Command::Resync(resync) => data::resync(client, usual, &resync, streams).await,
             Command::Backup(backup) => backup::run(client, of_operator, &backup, streams).await,
             Command::Restore(restore) => restore::run(client, of_operator, &restore, streams).await,
             Command::Endorse(endorse) => vote::endorse(client, &endorse, streams).await,

@@ -102,6 +102,8 @@ pub(crate) enum Failure {
         #[source]
         source: io::Error,
     },
+    #[error("nothing was changed of workload {workload}: {why}")]
+    Data { workload: String, why: String },
     #[error("nothing was changed")]
     Declined,
     #[error("{what} within {}", format_duration(*after))]
@@ -232,6 +234,7 @@ impl Failure {
             | Self::Refused { .. }
             | Self::Unverified { .. }
             | Self::Confirm { .. }
+            | Self::Data { .. }
             | Self::Declined
             | Self::Request { .. }
             | Self::Write { .. } => 1,
@@ -289,6 +292,7 @@ impl Failure {
             | Self::Refused { .. }
             | Self::Unverified { .. }
             | Self::Confirm { .. }
+            | Self::Data { .. }
             | Self::Declined
             | Self::Request { .. }
             | Self::Write { .. }

@@ -37,6 +37,7 @@ mod confirm;
 mod connect;
 mod container;
 mod cordon;
+mod data;
 mod diff;
 mod drain;
 mod encryption;

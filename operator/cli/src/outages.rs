@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use hanse_core::{inquiry::Answer, state::Outage};
+use hanse_core::{data::lost_writes, inquiry::Answer, state::Outage};
 use hanse_crds::Question;
 use kube::Client;
 
@@ -87,7 +87,15 @@ fn render(outages: &Vec<Outage>, paint: Paint) -> String {
             Cell::new(&outage.leader),
             Cell::new(outage.index),
         ];
-        table.row(cells, String::new());
+        let data = outage.data.iter().map(|it| {
+            format!(
+                "{}/{}: {}",
+                it.workload.namespace,
+                it.workload.name,
+                lost_writes(it.after_ms)
+            )
+        });
+        table.row(cells, data.collect::<Vec<_>>().join("; "));
     }
     table.render(paint)
 }
@@ -113,6 +121,7 @@ mod tests {
             replicas: 5,
             cost,
             back_ms: cost.map(|_| 1_797_606_702_000),
+            data: Vec::new(),
         };
         let cost = OutageCost {
             lost_ms: 4_812,

@@ -253,6 +253,7 @@ pub fn report(
         ready,
         runs: objects.iter().filter_map(|it| it.object).any(kinds::runs),
         endpoints: None,
+        copy: None,
         rolls_out: objects
             .iter()
             .filter_map(|it| it.object)

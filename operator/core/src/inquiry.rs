@@ -186,7 +186,7 @@ pub fn reply(
             None => refused(no_such(workload)),
         },
         Question::Outages => Answer::Lost {
-            outages: state.outages.iter().cloned().collect(),
+            outages: state.outages_for(owner),
         },
         Question::Drain => {
             drain(state, hearsay, asker).map_or_else(stranger, |drain| Answer::Drained { drain })

@@ -47,6 +47,7 @@ pub fn check(state: &State) -> Result<(), Violation> {
         })?;
         for (host, placement) in rows {
             check_placement(state, key, (host, placement))?;
+            check_primary(key, workload, host)?;
             if is_single && placement.epoch == Epoch(state.index) {
                 nothing_runs_elsewhere(state, (key, workload), host)?;
             }
@@ -56,7 +57,9 @@ pub fn check(state: &State) -> Result<(), Violation> {
         let is_wanted = state.workloads.get(key).is_some_and(|row| !row.removed);
         let mut hosts = hosts.keys();
         let other = hosts.find(|host| {
-            state.placements.get(key, host).is_some() || state.removals.get(key, host).is_some()
+            let is_demoted = state.lineage(key).is_some_and(|it| it.has_own_writes(host));
+            state.placements.get(key, host).is_some()
+                || state.removals.get(key, host).is_some() && !is_demoted
         });
         ensure(7, is_wanted && other.is_none(), || {
             format!("{key} is ready on a member that has something else of it, or is not wanted")
@@ -87,6 +90,15 @@ fn check_placement(
     let lease = state.members.get(host).map(|member| member.lease);
     ensure(1, !placed_now || lease.is_some_and(Lease::is_held), || {
         format!("{key} was placed on {host}, which holds no lease")
+    })
+}
+
+/// The host of a workload with `spec.data` is the source of its followers.
+fn check_primary(key: &WorkloadKey, workload: &Workload, host: &MemberName) -> Checked {
+    let lineage = workload.lineage.as_ref();
+    let is_source = lineage.is_some_and(|it| it.source == *host && !it.diverged.contains(host));
+    ensure(1, workload.spec.data.is_none() || is_source, || {
+        format!("{key} is placed on {host}, which is not the source of its data")
     })
 }
 
@@ -252,6 +264,11 @@ fn workloads_only_grow(before: &State, after: &State) -> Checked {
             format!("the generation of {key} went back")
         })?;
         let same = workload.born == later.born;
+        if let (true, Some(was), Some(is)) = (same, &workload.lineage, &later.lineage) {
+            ensure(1, was.source == is.source || was.epoch < is.epoch, || {
+                format!("{key} has two primaries at epoch {}", is.epoch)
+            })?;
+        }
         ensure(3, !same || !workload.removed || later.removed, || {
             format!("{key} was removed and is wanted again without being put")
         })?;

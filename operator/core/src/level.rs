@@ -113,6 +113,9 @@ impl Level {
     /// A fence may kill at the end of the lease, and the successor then waits for less.
     pub const HARD_STOPS: Self = Self(3);
 
+    /// Standbys copy the data of a `Single`, and the ledger keeps its lineage.
+    pub const DATA: Self = Self(3);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(3);
 

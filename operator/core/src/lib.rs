@@ -34,6 +34,7 @@
 //! - [`quorum`]: who should vote, and [`election`]: when a voter stands for election.
 //! - [`slice`]: the part of it that one member receives.
 //! - [`gateway`]: Services that reach across members.
+//! - [`data`]: data that follows a failover.
 //! - [`health`]: how a host's objects are doing.
 //! - [`invariants`]: what holds of the ledger whatever happens, and [`mutation`]: what shows that a breach is noticed.
 
@@ -47,6 +48,7 @@ pub mod chain;
 pub mod checkpoint;
 pub mod checkup;
 pub mod command;
+pub mod data;
 pub mod description;
 pub mod domain;
 pub mod election;

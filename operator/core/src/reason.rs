@@ -7,7 +7,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{MemberName, WorkloadKey};
+use crate::{
+    data::lost_writes,
+    id::{MemberName, WorkloadKey},
+};
 
 /// The longest message of a reason, in characters: one sentence. A longer one is cut.
 const MAX_MESSAGE_CHARACTERS: usize = 200;
@@ -100,6 +103,14 @@ pub enum Reason {
         /// That workload.
         by: WorkloadKey,
     },
+    /// The primary in this member was lost or revoked, and a copy of its data takes over.
+    DataLost {
+        /// The member of the former primary.
+        member: MemberName,
+        /// The copy has all writes before this time, in milliseconds since 1970. `None` if there was no copy.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        after_ms: Option<u64>,
+    },
 }
 
 impl Reason {
@@ -148,7 +159,7 @@ impl Reason {
     #[must_use]
     pub fn is_failover(&self) -> bool {
         match self {
-            Self::MemberLost { .. } | Self::MemberRevoked { .. } => true,
+            Self::MemberLost { .. } | Self::MemberRevoked { .. } | Self::DataLost { .. } => true,
             Self::FirstPlacement
             | Self::WorkloadChanged
             | Self::EveryMember
@@ -214,6 +225,9 @@ impl fmt::Display for Reason {
                 write!(f, "the autoscaler in {member} is at its limit")
             }
             Self::Preempted { by } => write!(f, "it made room for {by}"),
+            Self::DataLost { member, after_ms } => {
+                write!(f, "{member} was lost, and {}", lost_writes(*after_ms))
+            }
         }
     }
 }

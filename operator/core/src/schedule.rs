@@ -37,6 +37,7 @@ mod awaited;
 mod candidates;
 mod case;
 mod condition;
+mod data;
 mod diagnosis;
 mod divide;
 mod drain;

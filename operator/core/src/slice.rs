@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     command::{Attributes, Failure, SignedCommand},
+    data::Role,
     domain::FailureDomain,
     gateway::{Export, Gateway, Peers, Tenant},
     governance::Pending,
@@ -36,6 +37,7 @@ use crate::{
 };
 
 mod absent;
+mod copies;
 mod encode;
 mod gateways;
 mod host;
@@ -49,6 +51,7 @@ mod rows;
 mod slices;
 mod update;
 
+pub use copies::Unprotected;
 pub use host::{HostStanding, HostState, PlacementPhase, PlacementReport};
 pub use names::NameStanding;
 pub use owned::OwnedWorkload;
@@ -193,6 +196,9 @@ pub struct AssignedPlacement {
     /// Whether its objects are only to be ready: nothing of it may run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prepared: bool,
+    /// This member's role for the data, with `spec.data`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<Role>,
     /// The generation of the workload that `proof` made.
     pub generation: Generation,
     /// The author's signed command; its body is the specification.

@@ -39,6 +39,7 @@ mod encoding;
 mod format1;
 mod hard_stops;
 mod history;
+mod lineage;
 mod member_table;
 mod membership;
 mod motions;
@@ -63,7 +64,7 @@ pub use encoding::DecodeStateError;
 pub use history::{Basis, Decision, MAX_DECISIONS};
 pub use member_table::Members;
 pub use membership::FOUNDER_NODE;
-pub use outages::{MAX_OUTAGES, Outage, OutageCost};
+pub use outages::{DataLoss, MAX_OUTAGES, Outage, OutageCost};
 pub use outcome::{Outcome, Rejection};
 pub use placements::MAX_PLAN_ROWS;
 pub use rows::{
@@ -363,7 +364,7 @@ impl State {
         let issuer = self.authorize(signed, &command)?;
         match command {
             Command::PutWorkload { key, base, spec } => {
-                return self.put_workload(index, issuer, signed, key, base, spec);
+                return self.put_workload(index, issuer, signed, &key, base, spec);
             }
             Command::Found { .. } | Command::Admit { .. } | Command::Try { .. } => Ok(()),
             Command::Invite {

@@ -30,6 +30,7 @@ mod autoscale;
 mod bundle;
 mod check;
 mod cron;
+mod data;
 mod disruption;
 mod domicile;
 mod edition;
@@ -69,9 +70,11 @@ pub use audience::{Audience, HostOwners};
 pub use autoscale::Autoscaler;
 pub use bundle::{Bundle, Companion, MAX_COMPANIONS, WorkloadRef};
 pub use check::SpecError;
+pub use data::{DataDriver, DataRules};
 pub(crate) use failover::FAILBACK_AFTER;
 pub use failover::{Failover, MAX_STANDBYS, OnDisconnect, SurgeWhen};
 pub use fencing::{FenceImage, FencedBy, has_same_pods, with_running_fences, without_fence};
+pub(crate) use fencing::{fence_container, fence_users};
 pub use forwarding::{GATEWAY_LABEL, ServicePort, ServiceShape};
 pub use groups::is_in_every_namespace;
 pub use guest::rename_subjects;
@@ -287,6 +290,9 @@ pub struct WorkloadSpec {
     /// The host names that lead to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub traffic: Vec<Route>,
+    /// How its standbys copy its data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data: Option<Box<DataRules>>,
 }
 
 /// For serde: what is as usual is not written.
@@ -302,11 +308,18 @@ impl WorkloadSpec {
         placement: PlacementRules,
         namespace: &Namespace,
     ) -> Result<Self, SpecError> {
+        let spec = Self::unchecked(manifests, placement)?;
+        spec.check(namespace)?;
+        Ok(spec)
+    }
+
+    /// The same without [`check`](Self::check), for a caller that sets more fields first.
+    pub fn unchecked(manifests: Vec<Value>, placement: PlacementRules) -> Result<Self, SpecError> {
         let manifests = manifests
             .into_iter()
             .map(Manifest::try_from)
             .collect::<Result<Vec<_>, _>>()?;
-        let spec = Self {
+        Ok(Self {
             manifests,
             placement,
             overrides: Vec::new(),
@@ -323,9 +336,8 @@ impl WorkloadSpec {
             edition: Level::FIRST,
             sealed: None,
             traffic: Vec::new(),
-        };
-        spec.check(namespace)?;
-        Ok(spec)
+            data: None,
+        })
     }
 
     /// The replicas the workload wants of each of its objects that scales: in all (`Divided`, `Single`) or on each member
@@ -404,6 +416,7 @@ impl WorkloadSpec {
             (stops, Level::STOPS),
             (self.failover.hard_stop, Level::HARD_STOPS),
             (!self.traffic.is_empty(), Level::TRAFFIC),
+            (self.data.is_some(), Level::DATA),
             (
                 self.sealed.is_some() || self.placement.owners.0.is_some(),
                 Level::TRUST,
@@ -420,10 +433,11 @@ impl WorkloadSpec {
         needed.map(|(_, level)| level).max().unwrap_or_default()
     }
 
-    /// The kinds of all manifests: what a host must have granted.
+    /// The kinds of all manifests and of the data driver's objects: a host must have granted them.
     #[must_use]
     pub fn kinds(&self) -> BTreeSet<GroupKind> {
-        self.manifests.iter().map(Manifest::group_kind).collect()
+        let written = self.manifests.iter().map(Manifest::group_kind);
+        written.chain(self.data_kinds()).collect()
     }
 
     /// The kinds that a host must serve, each with its version: all but those that the workload itself defines.

@@ -10,7 +10,9 @@ use hanse_core::{
     id::{Namespace, OwnerName},
     jurisdiction::Groups,
     level::Level,
-    workload::{ScalePaths, SpecError, WorkloadSpec, has_custom_kind, has_parts, write_parts},
+    workload::{
+        DataRules, ScalePaths, SpecError, WorkloadSpec, has_custom_kind, has_parts, write_parts,
+    },
 };
 use hanse_crds::{FederatedWorkloadSpec, PlacementMode};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -21,7 +23,7 @@ use serde_json::{Value, json};
 use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::spec::spec_of;
+use super::{same, spec::spec_of};
 use crate::cluster::{watched::Watched, watching};
 
 /// Definitions per page of a list: each may have a schema of a megabyte.
@@ -134,6 +136,10 @@ impl Definitions {
         let domicile = self.groups.written_out(&spec.placement.domicile);
         if domicile != spec.placement.domicile {
             spec.to_mut().placement.domicile = domicile;
+        }
+        if let Some(data) = same::read::<DataRules>("data", &spec.data)?.pop() {
+            data.driver
+                .exempt_from_scaling(&mut spec.to_mut().manifests);
         }
         if level >= Level::CUSTOM_KINDS_SCALE && spec.manifests.iter().any(has_custom_kind) {
             let known = self.known.lock().clone();

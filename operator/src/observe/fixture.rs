@@ -100,5 +100,6 @@ pub(crate) fn owned(hosts: BTreeMap<MemberName, HostStanding>) -> OwnedWorkload 
         hosts: hosts.into_iter().collect(),
         diagnosis: Diagnosis::default(),
         shortage: None,
+        lineage: None,
     }
 }

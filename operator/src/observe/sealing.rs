@@ -33,7 +33,12 @@ struct Draft {
 
 impl Draft {
     fn is_sealed(&self) -> bool {
-        self.values.0.is_empty() || self.spec.sealed.is_some()
+        !self.needs_circle() || self.spec.sealed.is_some()
+    }
+
+    /// Followers derive their password from the circle's key, so `data` needs a circle without any value.
+    fn needs_circle(&self) -> bool {
+        !self.values.0.is_empty() || self.spec.data.is_some()
     }
 }
 
@@ -135,13 +140,14 @@ impl<'a> Sealing<'a> {
         let circle = stored
             .and_then(|it| circle_of(key, it))
             .filter(|it| it.audience == spec.audience(&key.namespace));
-        spec.sealed =
-            sealed.filter(|_| circle.is_some() && values == before && !values.0.is_empty());
-        Ok(Draft {
+        let still_fits = circle.is_some() && values == before;
+        let mut draft = Draft {
             spec,
             values,
             circle,
-        })
+        };
+        draft.spec.sealed = sealed.filter(|_| still_fits && draft.needs_circle());
+        Ok(draft)
     }
 
     async fn finish(&self, key: &WorkloadKey, mut draft: Draft) -> Result<WorkloadSpec, SealError> {

@@ -44,11 +44,14 @@ pub(super) fn copied_spec(
         .references
         .iter()
         .map(|it| Manifest::reference_to(it.kind.as_str(), &it.name));
-    let checked = WorkloadSpec::new(
-        spec.manifests.iter().cloned().chain(references).collect(),
-        rules,
-        namespace,
-    )?;
+    let manifests = spec.manifests.iter().cloned().chain(references).collect();
+    let mut checked = WorkloadSpec::unchecked(manifests, rules)?;
+    if spec.data.is_some() {
+        checked.data = same::read("data", &spec.data)?.pop();
+        checked.failover = failover(&spec.failover);
+        checked.preemptible = spec.preemptible;
+    }
+    checked.check(namespace)?;
     let overrides: Vec<Override> = same::read("overrides", &spec.overrides)?;
     check_overrides(&checked.manifests, &overrides)?;
     Ok(WorkloadSpec {
@@ -192,6 +195,7 @@ pub(crate) fn object_of(spec: &WorkloadSpec) -> FederatedWorkloadSpec {
         health: same::write(&spec.health),
         traffic: same::write(&spec.traffic),
         bundle: same::write(spec.bundle.as_slice()).pop(),
+        data: same::write(spec.data.as_slice()).pop(),
     }
 }
 

@@ -9,13 +9,15 @@
 //! | realizing | histogram | as it happens, in `realize` |
 //!
 //! Every [`Registry`] is passed as a value; there is no global one, so several operators can run in one process. Labels
-//! are bounded: their values come from enums, never from names or error texts.
+//! are bounded: their values come from enums, never from error texts. Only the gauges about copies of data name workloads.
 
 use prometheus::{IntGaugeVec, Opts, Registry};
 
 mod census;
+mod copies;
 
 pub use census::{Census, LeaseCounts, PlacementCounts};
+pub use copies::CopyMetrics;
 
 /// Declares the families of this module on `registry`. `census` is called at each scrape and must not block.
 pub fn register(

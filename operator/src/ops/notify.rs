@@ -240,7 +240,9 @@ impl Told {
 
     fn of_failover(failover: &Failover) -> Self {
         let lost = match &failover.reason {
-            Reason::MemberLost { member } | Reason::MemberRevoked { member } => Some(member),
+            Reason::MemberLost { member }
+            | Reason::MemberRevoked { member }
+            | Reason::DataLost { member, .. } => Some(member),
             _ => None,
         };
         let places = failover.placements.iter();

@@ -1,6 +1,7 @@
 //! Tells the fences of this cluster's pods whether their workloads may run ([`hanse_core::fence`]).
 
 use hanse_core::{
+    data::Role,
     fence::{Pass, Question},
     id::{PrivateKey, PublicKey, WorkloadKey},
     slice::Slice,
@@ -48,8 +49,10 @@ impl Passes {
 /// lease that it holds now. After a loss and a return the lease is newer than the removal, and another copy may run.
 fn may_run(slice: &Slice, own: &PublicKey, workload: &WorkloadKey) -> bool {
     if let Some(placement) = slice.placements.get(workload) {
-        // A host that only has the objects ready runs nothing.
-        return !placement.prepared;
+        // A standby runs nothing, except a database that follows or hands over. No successor starts before its source has confirmed that
+        // it takes no writes, or has lost its lease.
+        return !placement.prepared
+            || matches!(placement.role, Some(Role::Source | Role::Follower { .. }));
     }
     // Nothing waits for a host that had only the objects ready.
     let removal = slice.removals.get(workload).filter(|it| !it.idle);
@@ -108,6 +111,7 @@ mod tests {
                 home: "acme-1".parse().unwrap(),
                 completed: BTreeMap::new(),
                 failed: BTreeMap::new(),
+                role: None,
             };
             let mut slice = slice("acme", "acme-1", 20);
             slice.placements.insert(web(), Arc::new(placement));

@@ -3,6 +3,7 @@
 
 use hanse_core::{
     command::Command,
+    data::TEMPLATE_CLAIM_ANNOTATION,
     id::WorkloadKey,
     workload::{Adopt, REFERENCE_ANNOTATION, SERVER_SET, ScalePath},
 };
@@ -112,6 +113,12 @@ impl Round<'_> {
                     return;
                 }
                 owner if self.stands_for_reference(built, &found, owner.as_ref()) => {
+                    built.shared = true;
+                    return;
+                }
+                None if built.object["metadata"]["annotations"][TEMPLATE_CLAIM_ANNOTATION]
+                    .is_string() =>
+                {
                     built.shared = true;
                     return;
                 }

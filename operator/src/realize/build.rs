@@ -109,6 +109,12 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
         }
         objects.push(built);
     }
+    objects.extend(
+        verified
+            .added()
+            .iter()
+            .map(|it| added_object(&verified, it)),
+    );
     // The applier can bind only a Role that exists.
     objects.sort_by_key(|built| {
         (
@@ -217,6 +223,28 @@ fn built_object(
         stop: stop.filter(|stop| verified.stops_with_lease() && *stop != Stop::Nothing),
         object,
         id,
+    }
+}
+
+/// An object of the data driver. It follows the member's role, not its share or its lease.
+fn added_object(verified: &Verified<'_>, manifest: &Manifest) -> BuiltObject {
+    let id = ObjectId::of(manifest, &verified.consent().namespace);
+    let mut object = Value::from(manifest.object());
+    encode_string_data(&mut object);
+    let marks = Marks::of(verified.key(), verified.placement().epoch);
+    mark(&mut object, &id.namespace, &marks);
+    BuiltObject {
+        id,
+        version: "v1".to_owned(),
+        stage: manifest.stage(),
+        task: None,
+        awaited: manifest.is_awaited() && !verified.placement().prepared,
+        on_immutable: OnImmutable::Fail,
+        shared: false,
+        autoscaled: false,
+        count: None,
+        stop: None,
+        object,
     }
 }
 

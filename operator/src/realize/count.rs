@@ -25,7 +25,11 @@ impl Round<'_> {
     pub(super) async fn count_first(&mut self, objects: &[BuiltObject], absent: &[ObjectId]) {
         // An object of this name may be another workload's.
         let exists = |id: &ObjectId| self.inventory.objects.contains_key(id);
-        for built in objects.iter().filter(|it| exists(&it.id)) {
+        // With `spec.data` replicas start in their wave, after the copy is promoted.
+        let has_data = self.verified.spec().data.is_some();
+        let waits =
+            |it: &BuiltObject| has_data && it.count.as_ref().is_some_and(|it| it.replicas > 0);
+        for built in objects.iter().filter(|it| exists(&it.id) && !waits(it)) {
             if let Err(error) = self.set_count(built).await {
                 self.findings.refuse(&built.id, &error);
             }

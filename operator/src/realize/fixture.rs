@@ -44,6 +44,7 @@ impl Case {
             share: spec.counts(),
             epoch: Epoch(12),
             prepared: false,
+            role: None,
             generation: Generation(7),
             proof: sign(&slice.federation.id, &put(&key, &spec)),
             home: "acme-1".parse().unwrap(),
@@ -84,6 +85,7 @@ impl Case {
         Dereferenced {
             is_trial: false,
             values: None,
+            data_password: String::new(),
             fence_key: PrivateKey::from_seed(&[1; 32]).public(),
             knows_author: self.knows_author,
             slice: &self.slice,

@@ -15,6 +15,7 @@ use tracing::warn;
 use super::{
     autoscalers::Autoscalers,
     contest::Contests,
+    copies::Copies,
     exposure::Exposures,
     host::Host,
     inventory::{self, Inventory},
@@ -58,6 +59,7 @@ pub async fn run(
         circles: Circles::new(uplink.clone()),
         certified_removals: Mutex::default(),
         exposures: Exposures::default(),
+        copies: Copies::default(),
         authors: Authors::new(membership.clone(), uplink.clone()),
         objects: Objects::new(cluster.client.clone()),
         live: Live::new(cluster.client.clone(), agenda.clone(), stop.clone()),
@@ -126,6 +128,7 @@ impl Host {
                 stop
             )),
             stop.run_until_cancelled(self.ask_about_strays()),
+            stop.run_until_cancelled(self.poll_copies().boxed()),
         );
     }
 

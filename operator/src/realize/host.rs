@@ -21,6 +21,7 @@ use tracing::warn;
 use super::{
     autoscalers::Autoscalers,
     contest::Contests,
+    copies::Copies,
     exposure::Exposures,
     inventory::{self, Inventory},
     live::Live,
@@ -54,6 +55,7 @@ pub(super) struct Host {
     pub(super) certified_removals: Mutex<BTreeMap<WorkloadKey, Removal>>,
     pub(super) objects: Objects,
     pub(super) exposures: Exposures,
+    pub(super) copies: Copies,
     pub(super) live: Live,
     pub(super) waits: Waits,
     pub(super) agenda: Agenda<WorkloadKey>,
@@ -82,7 +84,7 @@ impl Host {
         let mut known = self.rules.lock();
         let last = known.get(verified.key());
         if last.is_none_or(|(of, _)| *of != generation) {
-            let rules = Arc::new(Rules::of(&verified.spec().health));
+            let rules = Arc::new(Rules::of(&verified.spec().health_rules()));
             known.insert(verified.key().clone(), (generation, rules));
         }
     }
@@ -99,6 +101,7 @@ impl Host {
         self.applied.lock().remove(key);
         self.rules.lock().remove(key);
         self.exposures.forget(key);
+        self.copies.learn(key, None);
         self.unready_since.lock().remove(key);
     }
 
@@ -228,6 +231,7 @@ impl Host {
             report.message = bounded(cause);
         }
         self.add_endpoints(key, &mut report);
+        report.copy = self.copies.report(key, report.epoch);
         let mut reports = self.reports.lock();
         let before = reports.placements.get(key);
         if before.is_some_and(|before| **before == report) {
@@ -259,6 +263,7 @@ impl Host {
         let before = reports.placements.len();
         for key in workloads.filter(|key| !is_here(key)) {
             reports.placements.remove(key);
+            self.copies.learn(key, None);
             self.exposures.forget(key);
         }
         if reports.placements.len() != before {

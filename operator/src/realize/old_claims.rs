@@ -37,7 +37,7 @@ impl Round<'_> {
                 starting.push(built);
             }
         }
-        if starting.is_empty() {
+        if starting.is_empty() || self.verified.spec().data.is_some() {
             return;
         }
         let claims = list(&self.host.objects, &self.verified.consent().namespace)

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hanse_core::{
+    data::Role,
     id::{Digest, Epoch, Generation},
     slice::AssignedPlacement,
     workload::Share,
@@ -17,6 +18,7 @@ pub(super) struct Record {
     epoch: Epoch,
     generation: Generation,
     share: Share,
+    role: Option<Role>,
     pub(super) objects: BTreeMap<ObjectId, Digest>,
     /// Whether the namespace and the inventory are as this decision needs them.
     pub(super) prepared: bool,
@@ -33,6 +35,7 @@ impl Record {
             epoch: placement.epoch,
             generation: placement.generation,
             share: placement.share.clone(),
+            role: placement.role,
             objects: BTreeMap::new(),
             prepared: false,
             left: Vec::new(),
@@ -42,7 +45,7 @@ impl Record {
 
     /// This record if it is of the same decision; otherwise `wanted`, which is empty.
     pub(super) fn or(self, wanted: Self) -> Self {
-        let decision = |record: &Self| (record.epoch, record.generation);
+        let decision = |record: &Self| (record.epoch, record.generation, record.role);
         if decision(&self) == decision(&wanted) && self.share == wanted.share {
             self
         } else {

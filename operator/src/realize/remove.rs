@@ -184,7 +184,7 @@ fn stop_of(entry: &Entry, object: &DynamicObject) -> Option<Stop> {
 
 /// Stops an object that stays although another copy of it starts. Returns why it is not stopped yet; `None` once
 /// nothing of it runs.
-async fn ends(
+pub(super) async fn ends(
     objects: &Objects,
     id: &ObjectId,
     entry: &Entry,

@@ -1,5 +1,6 @@
 //! The rounds of a host. A round realizes or removes one placement and reports it.
 
+mod demotion;
 mod evict;
 pub(super) mod limits;
 mod notice;
@@ -12,6 +13,7 @@ use std::{
 
 use hanse_core::{
     command::{Command, Failure, SignedCommand},
+    data::Role,
     health::{self, End, Observed, bounded},
     id::{Digest, Epoch, WorkloadKey},
     slice::{AssignedPlacement, PlacementPhase, PlacementReport, Slice},
@@ -25,6 +27,7 @@ use self::limits::Unadmitted;
 use super::{
     apply::Applied,
     build::{Built, build},
+    copies::CopyTarget,
     exposure::RESOLVE_EVERY,
     findings::Findings,
     host::Host,
@@ -86,6 +89,11 @@ impl Host {
             return Next::After(wait);
         }
         match (placement, removal) {
+            // Later primaries wait for this confirmation, so it is due also if the placement is refused.
+            (Some(placement), Some(removal)) if placement.role == Some(Role::Diverged) => {
+                Box::pin(self.realize(&slice, &key, placement)).await;
+                self.confirm_demotion(&key, *removal).await
+            }
             (Some(placement), _) => Box::pin(self.realize(&slice, &key, placement)).await,
             (None, Some(removal)) => self.remove(&key, *removal).await,
             // A workload without a row in the slice is not deleted.
@@ -165,7 +173,9 @@ impl Host {
         self.learn_rules(&verified);
         self.exposures.learn(&verified);
         let addresses = stale_addresses(&verified);
+        let copy_target = CopyTarget::of(&verified);
         let findings = self.apply_and_note(key, build(verified)).await;
+        self.copies.learn(key, copy_target);
         let resolves = self.exposures.resolve(key, &self.live).await;
         let mut report = self.assess(key, placement);
         findings.explain(&mut report);
@@ -185,6 +195,13 @@ impl Host {
             if !self.confirm_ended(command).await {
                 return Next::Retry;
             }
+        }
+        if let Some(removal) = slice
+            .removals
+            .get(key)
+            .filter(|_| placement.role == Some(Role::Source))
+        {
+            return self.confirm_demotion(key, *removal).await;
         }
         match findings.next(asks_again) {
             Next::After(wait) if asks_again => Next::After(wait + self.crowding()),
@@ -298,10 +315,15 @@ impl Host {
             .authors
             .accept(slice, key, &placement.home, &placement.proof)
             .await?;
-        let values = match sealed_in(&placement.proof).filter(|_| knows_author) {
-            Some(sealed) => Some(self.circles.open(key, &sealed).await),
-            None => None,
-        };
+        let (mut values, mut data_password) = (None, String::new());
+        if let Some(sealed) = sealed_in(&placement.proof).filter(|_| knows_author) {
+            values = Some(self.circles.open(key, &sealed).await);
+            if placement.role.is_some()
+                && let Ok(circle) = self.circles.key(sealed.circle).await
+            {
+                data_password = circle.data_password(key);
+            }
+        }
         if values == Some(Err(SealError::Unanswered)) {
             return None;
         }
@@ -312,6 +334,7 @@ impl Host {
             placement,
             knows_author,
             values,
+            data_password,
             fence_key: self.uplink.fence_key(),
             member: &self.cluster.member,
             owner: &self.cluster.owner,

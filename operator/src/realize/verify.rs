@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hanse_core::{
     command::{Attributes, Command, VerifyError},
+    data::{Role, Site},
     grant::{self, Consent, Grant, Stay, consent},
     id::{Epoch, FederationId, MemberName, OwnerName, PublicKey, WorkloadKey},
     jurisdiction::allows,
@@ -27,6 +28,8 @@ pub(super) struct Dereferenced<'a> {
     pub(super) knows_author: bool,
     /// The decrypted Secret values; `None` if the workload has no ciphertext, or its author is not known.
     pub(super) values: Option<Result<Values, SealError>>,
+    /// The password of the workload's followers; empty without `spec.data`, or without the key of its circle.
+    pub(super) data_password: String,
     /// The key that answers fences.
     pub(super) fence_key: PublicKey,
     /// This host.
@@ -52,6 +55,8 @@ pub(super) struct Verified<'a> {
     written: WorkloadSpec,
     /// With the overrides that are for this member.
     overridden: Option<WorkloadSpec>,
+    /// The manifests that its data driver adds.
+    added: Vec<Manifest>,
     consent: Consent,
     guest: bool,
     fence: Option<Fence<'a>>,
@@ -86,6 +91,11 @@ impl<'a> Verified<'a> {
     /// Its manifests as they are here, each with the one that it was written as, by which all members know it.
     pub(super) fn manifests(&self) -> impl Iterator<Item = (&Manifest, &Manifest)> {
         self.spec().manifests.iter().zip(&self.written.manifests)
+    }
+
+    /// The manifests that its data driver adds.
+    pub(super) fn added(&self) -> &[Manifest] {
+        &self.added
     }
 
     /// This host's terms for the workload.
@@ -177,6 +187,12 @@ pub(super) enum Refusal {
     )]
     NoFence,
     #[error(
+        "it has `spec.data`, and this host's operator was not told its image (--fence-image and --fence-ask)"
+    )]
+    NoImage,
+    #[error("it has `spec.data`, and its role or the password of its followers is missing")]
+    NoRole,
+    #[error(
         "its author '{author}' has changed it since: this is command {given}, and command {applied} was applied here already"
     )]
     Rewound {
@@ -204,6 +220,7 @@ pub(super) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         is_trial,
         knows_author: _,
         values,
+        data_password,
         fence_key,
     } = asked;
     spec.check_as_host(&key.namespace)?;
@@ -217,7 +234,7 @@ pub(super) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
     if let Some(values) = values {
         spec.put_values(&values?).map_err(|_| SealError::Foreign)?;
     }
-    let overridden = spec.in_member(|key| attributes.label((member, owner), key))?;
+    let mut overridden = spec.in_member(|key| attributes.label((member, owner), key))?;
     if *owner != key.owner {
         overridden.as_ref().unwrap_or(&spec).check_as_guest()?;
     }
@@ -225,6 +242,20 @@ pub(super) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         check_is_newest(slice, placement, is_trial, inventory)?;
     }
 
+    let mut added = Vec::new();
+    if let Some(driver) = spec.driver() {
+        let here = overridden.get_or_insert_with(|| spec.clone());
+        let role = role_of(placement, is_trial).filter(|_| is_trial || !data_password.is_empty());
+        let site = Site {
+            key,
+            spec: here,
+            role: role.ok_or(Refusal::NoRole)?,
+            image: fence.ok_or(Refusal::NoImage)?,
+            fence_key,
+            password: &data_password,
+        };
+        (here.manifests, added) = site.render(driver)?;
+    }
     let fence = match (spec.has_fences(), fence) {
         (false, _) => None,
         (true, Some(image)) => Some(Fence {
@@ -243,8 +274,18 @@ pub(super) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         inventory,
         written: spec,
         overridden,
+        added,
         consent,
     })
+}
+
+/// The role for the data. Only a placement that runs is the primary.
+fn role_of(placement: &AssignedPlacement, is_trial: bool) -> Option<Role> {
+    match (placement.role, placement.prepared) {
+        (None, false) if is_trial => Some(Role::Primary),
+        (None, true) if is_trial => Some(Role::Follower { handover: None }),
+        (role, is_standby) => role.filter(|it| is_standby != (*it == Role::Primary)),
+    }
 }
 
 /// Refuses what is older than what was applied here.

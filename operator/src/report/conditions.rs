@@ -8,7 +8,7 @@ use hanse_core::{
 };
 use hanse_crds::{
     Condition, ConditionStatus, Exclusion, PlacementState, PlacementStatus,
-    condition::{COMPLIANT, PLACED, PROGRESSING, PROTECTED, READY, STALLED, SURVIVABLE},
+    condition::{COMPLIANT, PLACED, PROGRESSING, READY, STALLED, SURVIVABLE},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -35,7 +35,12 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    fn new(kind: &'static str, holds: bool, reason: &str, message: impl Into<String>) -> Self {
+    pub(super) fn new(
+        kind: &'static str,
+        holds: bool,
+        reason: &str,
+        message: impl Into<String>,
+    ) -> Self {
         Self {
             kind,
             holds: holds.into(),
@@ -116,19 +121,14 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
         None => ("Moving", at.clone()),
     };
     let nowhere = placed.is_empty() || is_undecided(owned);
-    let mut findings = vec![
+    vec![
         Finding::new(READY, is_ready, reason, message),
         placement(facts, nowhere, &at),
         survivability(facts),
         compliance(&facts.strays),
         Finding::new(PROGRESSING, progressing, settling, where_to),
         stall(failed, unplaced && placed.is_empty()),
-    ];
-    if owned.spec.has_claims() {
-        let message = "its claims have no copy, so it starts with empty volumes in another member: back them up, or let the application replicate";
-        findings.push(Finding::new(PROTECTED, false, "NoCopy", message));
-    }
-    findings
+    ]
 }
 
 impl Facts<'_> {
@@ -328,7 +328,7 @@ fn survivability(facts: &Facts<'_>) -> Finding {
                 message: "others may host it, and the leader is finding out whether they have room after a loss".to_owned(),
             };
         }
-        let data = if facts.owned.spec.has_claims() {
+        let data = if facts.owned.spec.has_claims() && facts.owned.spec.data.is_none() {
             ", but the data in its claims does not"
         } else {
             ""

@@ -154,6 +154,7 @@ mod tests {
             share: Share::default(),
             epoch: Epoch(7),
             prepared: false,
+            role: None,
             generation: Generation(3),
             proof: Arc::new(proof),
             home: "beta-1".parse().unwrap(),

@@ -19,6 +19,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     conditions::{self, Facts, Finding},
+    data,
     federation::WAS_REVOKED,
     number::{count, length, small, some_names},
 };
@@ -89,6 +90,9 @@ impl Question<'_> {
 /// The most placements that a status has. Counts and conditions are about all.
 const MOST_PLACEMENTS: usize = 1_000;
 
+/// The bound of the CRD. Former primaries may come on top of `failover.standby`.
+const MOST_STANDBYS: usize = 10;
+
 /// The new status. `before` is the old one, from which conditions keep the times of their last change.
 pub(super) fn status(
     before: &FederatedWorkloadStatus,
@@ -106,13 +110,17 @@ pub(super) fn status(
     let owned = question.owned();
     if let Some(owned) = &owned {
         fill(&mut status, question.slice, owned);
+        status.data = data::status(question.slice, owned, now);
     }
     let findings = match &owned {
         _ if !question.quorate => question.unanswered(),
         Some(owned) => findings(&status, question.slice, owned),
         None => conditions::unknown("Replicating", "the ledger does not have it yet"),
     };
-    if question.owned.is_some_and(|it| !it.spec.has_claims()) {
+    if question
+        .owned
+        .is_some_and(|it| !it.spec.has_claims() && it.spec.data.is_none())
+    {
         status.conditions.retain(|it| it.type_ != PROTECTED);
     }
     let is_said = |kind: &str| before.conditions.iter().any(|it| it.type_ == kind);
@@ -140,7 +148,12 @@ fn fill(status: &mut FederatedWorkloadStatus, slice: &Slice, owned: &OwnedWorklo
         placement(slice, owned, member, standing)
     };
     status.placements = hosts.into_iter().map(of).collect();
-    status.standbys = standbys.into_iter().map(of).map(standby).collect();
+    status.standbys = standbys
+        .into_iter()
+        .take(MOST_STANDBYS)
+        .map(of)
+        .map(standby)
+        .collect();
     let placed = || placed(&status.placements);
     status.ledger_generation = Some(count(owned.generation.0));
     status.home = Some(owned.home.to_string());
@@ -318,7 +331,7 @@ fn findings(
         return conditions::while_removed(&status.placements);
     }
     let (survives, gap) = slice.survival_of(owned).unwrap_or_default();
-    conditions::find(&Facts {
+    let mut findings = conditions::find(&Facts {
         owned,
         survives,
         gap,
@@ -330,7 +343,9 @@ fn findings(
         scaled_by: owned.hosts.values().find_map(|it| Some(scaled(it)?.1)),
         desired: status.desired,
         ready: status.ready,
-    })
+    });
+    findings.extend(data::protection(owned));
+    findings
 }
 
 /// The hosts that may not have it any more: the law does not allow it there, or their owners do not.

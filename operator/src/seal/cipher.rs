@@ -7,7 +7,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bech32::{Bech32, Hrp};
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use hanse_core::{
-    id::{Digest, PrivateKey},
+    id::{Digest, PrivateKey, WorkloadKey},
     workload::MAX_SPEC_BYTES,
 };
 use sha2::{Digest as _, Sha256};
@@ -33,6 +33,11 @@ impl AgeKey {
     /// The id of the circle with this key.
     pub(super) fn id(&self) -> Digest {
         Digest(derive("hanse/circle/v1", &self.0))
+    }
+
+    /// The password with which the followers of `workload` authenticate. Exactly the members of this circle can derive it.
+    pub(crate) fn data_password(&self, workload: &WorkloadKey) -> String {
+        hex::encode(derive(&format!("hanse/data/v1/{workload}\n"), &self.0))
     }
 
     /// age takes a seed only in its text form. Every seed is a valid key.

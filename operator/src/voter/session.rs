@@ -419,6 +419,9 @@ fn expected(
     expected.map(|(workload, mut report)| {
         report.message = bounded(&report.message);
         report.endpoints.take_if(|it| !it.is_bounded());
+        if let Some(copy) = &mut report.copy {
+            copy.problem = copy.problem.as_deref().map(bounded);
+        }
         report.scaled_by = report.scaled_by.as_deref().map(bounded);
         (workload, report)
     })
@@ -453,6 +456,7 @@ mod tests {
             ready: 1,
             runs: true,
             endpoints: None,
+            copy: None,
             rolls_out: false,
             desired: None,
             scaled_by: Some(long.clone()),

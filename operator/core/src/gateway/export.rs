@@ -40,6 +40,11 @@ impl Export {
                 .collect();
             services.insert(service.name, (shape, hosts));
         }
+        if let Some((name, shape)) = workload.spec.source_service(key) {
+            let source = workload.lineage.as_ref().map(|it| it.source.clone());
+            let hosts = source.filter(|it| state.is_allowed_host(key, it));
+            services.insert(name, (shape, hosts.into_iter().collect()));
+        }
         (!services.is_empty()).then_some(Self {
             born: workload.born,
             is_single: workload.spec.placement.mode == Mode::Single,

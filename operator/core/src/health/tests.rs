@@ -400,6 +400,7 @@ fn a_placement_is_as_good_as_its_worst_object() {
         ready,
         runs,
         endpoints: None,
+        copy: None,
         rolls_out: false,
         desired: None,
         scaled_by: None,

@@ -455,6 +455,7 @@ fn place_single(state: &mut State, grace_seconds: Option<u32>) {
         completed: BTreeMap::new(),
         failed: BTreeMap::new(),
         avoided: BTreeMap::new(),
+        lineage: None,
     };
     state.workloads.insert(key.clone(), workload);
     let placement = Placement {

@@ -184,7 +184,12 @@ impl<'a> Case<'a> {
     fn concerned(&self, observations: &Observations) -> BTreeSet<MemberName> {
         let owing = self.state.removals.of(self.key).map(|(name, _)| name);
         let concerned = self.placed.keys().chain(owing);
-        let concerned = concerned.chain(observations.leaving(self.key));
+        let copies = self
+            .prepared()
+            .filter(|_| self.workload.spec.data.is_some());
+        let concerned = concerned
+            .chain(observations.leaving(self.key))
+            .chain(copies);
         concerned
             .chain(self.workload.avoided.keys())
             .cloned()

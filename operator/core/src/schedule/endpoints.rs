@@ -187,7 +187,11 @@ impl Endpoints {
 }
 
 /// Whether the grant under which `member` would host the workload includes the gateway, for the namespace that the gateway serves.
-fn grants_gateway(member: &Member, key: &WorkloadKey, kinds: &BTreeSet<GroupKind>) -> bool {
+pub(super) fn grants_gateway(
+    member: &Member,
+    key: &WorkloadKey,
+    kinds: &BTreeSet<GroupKind>,
+) -> bool {
     let served = Tenant::of(key).gateway_namespace(&member.owner, &member.grants);
     member.owner == key.owner
         || covering_grant(&member.grants, key, kinds).is_ok_and(|(_, grant)| {

@@ -101,13 +101,13 @@ impl Heard {
         for name in silent.chain(down) {
             due.extend(state.placements.at(name).cloned());
         }
-        if let (Some(before), Some(now)) = (&self.reports, hearsay.reports)
-            && !(self.drained.is_empty() && surges.is_empty())
-        {
-            // Nothing else follows readiness.
+        if let (Some(before), Some(now)) = (&self.reports, hearsay.reports) {
+            // Only surges, drains and copies of data follow reports.
             let waits = |key: &&WorkloadKey| {
                 let mut drained = self.drained.iter();
-                surges.has(key) || drained.any(|name| state.placements.get(key, name).is_some())
+                surges.has(key)
+                    || state.lineage(key).is_some()
+                    || drained.any(|name| state.placements.get(key, name).is_some())
             };
             due.extend(now.changed_since(before).filter(waits).cloned());
         }

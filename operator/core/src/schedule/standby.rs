@@ -30,11 +30,7 @@ pub(super) fn rows(
         let wish = Wish {
             share: None,
             surge: None,
-            reason: if case.refusing.contains_key(name) {
-                case.why_not(name)
-            } else {
-                Reason::Standby
-            },
+            reason: case.standby_reason(name),
         };
         let row = case.row(name.clone(), wish)?;
         Some(PlacementChange { prepared, ..row })
@@ -66,23 +62,10 @@ fn choose(
     let is_free = |name: &MemberName| !hosts.contains(name) && case.may_host(name);
     let stays = case.prepared().filter(|name| is_free(name));
     let mut chosen: BTreeSet<MemberName> = stays.take(wanted).cloned().collect();
-    let domain = case.workload.spec.placement.survive;
-    let domain = domain.unwrap_or(FailureDomain::Provider).label();
-    let place = |name: &MemberName| Some(case.member(name)?.label(name, domain)?.to_owned());
-    let places: BTreeSet<_> = hosts.iter().map(|name| place(name)).collect();
-    for apart in [true, false] {
-        let missing = wanted - chosen.len();
-        let takes = |name: &MemberName| {
-            is_free(name)
-                && !chosen.contains(name)
-                && case.could_begin(name)
-                && (!apart || !places.contains(&place(name)))
-        };
-        if missing > 0 {
-            let more = case.first(missing, order, takes);
-            chosen.extend(more);
-        }
-    }
+    let takes =
+        |name: &MemberName| is_free(name) && !chosen.contains(name) && case.could_begin(name);
+    let more = case.apart_first(hosts, wanted - chosen.len(), order, takes);
+    chosen.extend(more);
     // A lost one may return, and be the only one.
     let lost = case.prepared().filter(|name| {
         let lease = case.member(name).map(|member| member.lease);
@@ -100,8 +83,42 @@ impl Case<'_> {
         self.state.prepared.of(self.key).map(|(name, _)| name)
     }
 
+    /// Up to `count` candidates that `takes` accepts. Members in other failure domains than all `hosts` come first.
+    pub(super) fn apart_first(
+        &self,
+        hosts: &BTreeSet<&MemberName>,
+        count: usize,
+        order: &Order,
+        takes: impl Fn(&MemberName) -> bool,
+    ) -> Vec<MemberName> {
+        let domain = self.workload.spec.placement.survive;
+        let domain = domain.unwrap_or(FailureDomain::Provider).label();
+        let place = |name: &MemberName| Some(self.member(name)?.label(name, domain)?.to_owned());
+        let places: BTreeSet<_> = hosts.iter().map(|name| place(name)).collect();
+        let mut chosen = Vec::new();
+        for apart in [true, false] {
+            let is_wanted = |name: &MemberName| {
+                takes(name) && !chosen.contains(name) && (!apart || !places.contains(&place(name)))
+            };
+            if chosen.len() < count {
+                let more = self.first(count - chosen.len(), order, is_wanted);
+                chosen.extend(more);
+            }
+        }
+        chosen
+    }
+
+    /// The reason of a row about a standby.
+    pub(super) fn standby_reason(&self, name: &MemberName) -> Reason {
+        if self.refusing.contains_key(name) {
+            self.why_not(name)
+        } else {
+            Reason::Standby
+        }
+    }
+
     /// Whether a member that has nothing of it could take it over now.
-    fn could_begin(&self, name: &MemberName) -> bool {
+    pub(super) fn could_begin(&self, name: &MemberName) -> bool {
         let is_heard = !self.heard.is_away(name) && !self.heard.unheard.contains(name);
         let removes = self.state.removals.get(self.key, name).is_some();
         is_heard && !removes && self.has_room(name)

@@ -52,10 +52,6 @@ impl Surges {
         self.total = others.saturating_add(placed);
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.placed.is_empty()
-    }
-
     /// Whether this workload has any.
     pub(super) fn has(&self, key: &WorkloadKey) -> bool {
         self.placed.contains_key(key)

@@ -29,6 +29,7 @@ use crate::{
 mod affinity;
 mod awaited;
 mod capacity;
+mod data;
 mod drain;
 mod endpoints;
 mod exhaustive;
@@ -162,6 +163,7 @@ impl Federation {
             completed: BTreeMap::new(),
             failed: BTreeMap::new(),
             avoided: BTreeMap::new(),
+            lineage: None,
         };
         self.state.workloads.insert(key, workload);
     }
@@ -205,6 +207,7 @@ impl Federation {
             ready: row.share.total(),
             runs: true,
             endpoints: None,
+            copy: None,
             rolls_out: false,
             desired: None,
             scaled_by: None,

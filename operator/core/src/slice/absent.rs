@@ -74,6 +74,7 @@ mod tests {
             home: "acme-1".parse().unwrap(),
             completed: BTreeMap::new(),
             failed: BTreeMap::new(),
+            role: None,
         };
         let absent = |phase, epoch, ready| {
             let report = PlacementReport {
@@ -83,6 +84,7 @@ mod tests {
                 ready,
                 runs: true,
                 endpoints: None,
+                copy: None,
                 rolls_out: false,
                 desired: None,
                 scaled_by: None,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    data::CopyReport,
     id::{Epoch, Generation},
     reason::Reason,
     traffic::SignedEndpoints,
@@ -115,6 +116,9 @@ pub struct PlacementReport {
     /// The addresses for `spec.traffic`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<Arc<SignedEndpoints>>,
+    /// The copy in a follower of `spec.data`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<Box<CopyReport>>,
 }
 
 impl PlacementReport {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{HostStanding, Slice};
 use crate::{
     command::{Command, SignedCommand},
+    data::Lineage,
     id::{Generation, MemberName, WorkloadKey},
     level::Level,
     schedule::{Diagnosis, Shortage},
@@ -39,6 +40,9 @@ pub struct OwnedWorkload {
     /// What it would lack after a loss that leaves members that may host it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shortage: Option<Arc<Shortage>>,
+    /// Where its data is, with `spec.data`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<Lineage>,
 }
 
 impl OwnedWorkload {
@@ -78,6 +82,8 @@ struct Sent {
     diagnosis: Diagnosis,
     #[serde(default)]
     shortage: Option<Arc<Shortage>>,
+    #[serde(default)]
+    lineage: Option<Lineage>,
 }
 
 impl TryFrom<Sent> for OwnedWorkload {
@@ -95,6 +101,7 @@ impl TryFrom<Sent> for OwnedWorkload {
             hosts: sent.hosts,
             diagnosis: sent.diagnosis,
             shortage: sent.shortage,
+            lineage: sent.lineage,
         })
     }
 }

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     command::Failure,
+    data::{Lineage, Role},
     id::{Digest, Epoch, Generation, MemberName, WorkloadKey},
     schedule::{Diagnosis, Shortage},
     workload::{ManifestId, Share},
@@ -232,6 +233,8 @@ pub(super) struct PlacementPart {
     epoch: Epoch,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     prepared: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    role: Option<Role>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     completed: BTreeMap<ManifestId, Digest>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -250,6 +253,7 @@ impl Row for AssignedPlacement {
             share: self.share.clone(),
             epoch: self.epoch,
             prepared: self.prepared,
+            role: self.role,
             completed: self.completed.clone(),
             failed: self.failed.clone(),
         }
@@ -260,6 +264,7 @@ impl Row for AssignedPlacement {
             share: part.share,
             epoch: part.epoch,
             prepared: part.prepared,
+            role: part.role,
             generation: self.generation,
             proof: self.proof.clone(),
             home: self.home.clone(),
@@ -278,6 +283,8 @@ pub(super) struct WorkloadPart {
     diagnosis: Diagnosis,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     shortage: Option<Arc<Shortage>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lineage: Option<Lineage>,
 }
 
 impl Row for OwnedWorkload {
@@ -293,6 +300,7 @@ impl Row for OwnedWorkload {
             hosts: self.hosts.clone(),
             diagnosis: self.diagnosis.clone(),
             shortage: self.shortage.clone(),
+            lineage: self.lineage.clone(),
         }
     }
 
@@ -307,6 +315,7 @@ impl Row for OwnedWorkload {
             hosts: part.hosts,
             diagnosis: part.diagnosis,
             shortage: part.shortage,
+            lineage: part.lineage,
         }
     }
 }

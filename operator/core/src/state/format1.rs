@@ -170,6 +170,7 @@ fn workload(index: u64, home: MemberName, signed: &SignedCommand, spec: Workload
         completed: BTreeMap::new(),
         failed: BTreeMap::new(),
         avoided: BTreeMap::new(),
+        lineage: None,
     }
 }
 

@@ -6,12 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{Lease, State};
 use crate::{
-    id::{Epoch, MemberName},
+    id::{Epoch, MemberName, OwnerName, WorkloadKey},
     level::Level,
 };
 
 /// The losses that are kept. The oldest go first.
 pub const MAX_OUTAGES: usize = 64;
+
+/// The workloads that one outage lists. The history of each workload has its loss too.
+const MAX_DATA_LOSSES: usize = 64;
 
 /// The loss of one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +39,20 @@ pub struct Outage {
     /// When it held a lease again, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub back_ms: Option<u64>,
+    /// The workloads whose data failed over to a copy, at most 64.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub data: Vec<DataLoss>,
+}
+
+/// The bound on the writes that one workload lost with its primary.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DataLoss {
+    /// The workload.
+    pub workload: WorkloadKey,
+    /// All writes before this time were kept, in milliseconds since 1970. `None` if there was no copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_ms: Option<u64>,
 }
 
 /// What a loss cost, as its leader measured it from when it last heard the member.
@@ -51,6 +68,15 @@ pub struct OutageCost {
 }
 
 impl State {
+    /// The outages, the oldest first, without the workloads of other owners than `owner`.
+    pub(crate) fn outages_for(&self, owner: &OwnerName) -> Vec<Outage> {
+        let mut outages: Vec<_> = self.outages.iter().cloned().collect();
+        for outage in &mut outages {
+            outage.data.retain(|it| it.workload.owner == *owner);
+        }
+        outages
+    }
+
     /// Notes the members whose leases the entry at `index` ended, and those that hold one again by it.
     pub(super) fn note_leases(
         &mut self,
@@ -100,6 +126,21 @@ impl State {
             replicas,
             cost: None,
             back_ms: None,
+            data: Vec::new(),
+        }
+    }
+
+    /// Adds to the last outage of `member`, if that is still kept and not over.
+    pub(super) fn note_data_loss(&mut self, member: &MemberName, loss: DataLoss) {
+        let last = self
+            .outages
+            .iter_mut()
+            .rev()
+            .find(|it| it.member == *member);
+        if let Some(outage) =
+            last.filter(|it| it.back_ms.is_none() && it.data.len() < MAX_DATA_LOSSES)
+        {
+            outage.data.push(loss);
         }
     }
 

@@ -40,7 +40,7 @@ impl State {
         let (removals, placements): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|row| row.share.is_none());
         for row in removals {
-            if !self.is_current(&row) {
+            if !self.is_current(&row) || self.keeps_data_in(&row.workload, &row.member) {
                 continue;
             }
             if row.prepared {
@@ -49,12 +49,17 @@ impl State {
                 self.note(index, author, &row);
                 self.avoid(&row);
                 self.fail_interrupted(&row);
-                self.take_away(index, &row.workload, row.member);
+                let was_placed = self.placements.get(&row.workload, &row.member).is_some();
+                self.take_away(index, &row.workload, row.member.clone());
+                if was_placed {
+                    self.demote(index, &row);
+                }
             }
         }
         for row in placements {
             if self.is_current(&row) && self.may_place(&row) {
                 self.note(index, author, &row);
+                self.promote(index, &row);
                 self.place(index, row);
             }
         }
@@ -84,6 +89,7 @@ impl State {
         let clean = !self.owes_another(&row.workload, &row.member);
         holds_lease
             && clean
+            && self.follows_lineage(row)
             && (!single || row.surge.is_none())
             && (!single || self.may_run_elsewhere(&row.workload, &row.member).is_none())
     }
@@ -241,6 +247,7 @@ impl State {
             Keep::Nothing if returns_later => Keep::Volumes,
             keep => keep,
         };
+        let idle = idle && !self.is_being_demoted(workload, &member);
         let removal = Removal {
             epoch: Epoch(index),
             born: self

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{outcome::Outcome, trust::MemberTrust};
 use crate::{
     command::{Attributes, Failure, Lane, SignedCommand},
+    data::Lineage,
     gateway::Gateway,
     grant::Grant,
     id::{Digest, Epoch, Generation, MemberName, NodeId, OwnerName, PublicKey},
@@ -235,6 +236,8 @@ pub struct Workload {
     /// The longest grace period that any specification under this name had, in seconds: a member that was lost may run an
     /// older one than the last. It is 0 for a hard stop only if no other version may still run.
     pub longest_grace: u32,
+    /// Where its data is, with `spec.data`.
+    pub lineage: Option<Lineage>,
 }
 
 /// That an object has done what it is for.
@@ -276,6 +279,8 @@ struct StoredWorkload {
     avoided: BTreeMap<MemberName, String>,
     #[serde(default)]
     longest_grace: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lineage: Option<Lineage>,
 }
 
 impl From<Workload> for StoredWorkload {
@@ -291,6 +296,7 @@ impl From<Workload> for StoredWorkload {
             failed,
             avoided,
             longest_grace,
+            lineage,
         }: Workload,
     ) -> Self {
         Self {
@@ -303,6 +309,7 @@ impl From<Workload> for StoredWorkload {
             failed,
             avoided,
             longest_grace,
+            lineage,
         }
     }
 }
@@ -321,6 +328,7 @@ impl TryFrom<StoredWorkload> for Workload {
             failed: stored.failed,
             avoided: stored.avoided,
             longest_grace: stored.longest_grace,
+            lineage: stored.lineage,
         })
     }
 }

@@ -72,7 +72,7 @@ impl State {
         // Nobody's signature: a host would refuse the row, and none gets it.
         let nobody = PrivateKey::from_seed(&[0; 32]);
         let signed = SignedCommand::sign(&FederationId([0; 16]), &nobody, 0, &command);
-        self.put_workload(index, home, &signed, key.clone(), base, spec.clone())
+        self.put_workload(index, home, &signed, key, base, spec.clone())
             .map(drop)
     }
 

@@ -22,13 +22,13 @@ impl State {
         index: u64,
         home: MemberName,
         signed: &SignedCommand,
-        key: WorkloadKey,
+        key: &WorkloadKey,
         base: Generation,
         spec: WorkloadSpec,
     ) -> Result<u64, Rejection> {
         spec.check_edition_in_order(&key.namespace)
             .map_err(|reason| Rejection::Invalid { reason })?;
-        self.check_long_names(&key, &spec)?;
+        self.check_long_names(key, &spec)?;
         spec.check(&key.namespace)
             .map_err(|error| Rejection::Invalid {
                 reason: error.to_string(),
@@ -40,7 +40,7 @@ impl State {
                 what: "key for its Secrets".into(),
             });
         }
-        let existing = self.workloads.get(&key);
+        let existing = self.workloads.get(key);
         let longest_grace = Workload::grace_after(existing, &spec);
         let removed = existing.is_some_and(|workload| workload.removed);
         if removed && base.0 > 0 {
@@ -60,14 +60,14 @@ impl State {
         if base != current {
             return Err(Rejection::Conflict { base, current });
         }
-        self.check_room(&key, existing, signed)?;
+        self.check_room(key, existing, signed)?;
         let becomes_single = existing.is_some_and(|row| {
             row.spec.placement.mode != Mode::Single && spec.placement.mode == Mode::Single
         });
         let completed = completions_after_edit(existing, &spec);
-        let listed = spec.companions(&key);
+        let listed = spec.companions(key);
         let mut dropped = existing
-            .map(|row| row.spec.companions(&key))
+            .map(|row| row.spec.companions(key))
             .unwrap_or_default();
         dropped.retain(|companion| !listed.contains(companion));
         let mut failed = existing.map(|row| row.failed.clone());
@@ -85,17 +85,19 @@ impl State {
             born: existing.map_or(Generation(index), |row| row.born),
             removed: false,
             avoided: BTreeMap::new(),
+            lineage: existing.and_then(|row| row.lineage.clone()),
         };
         // By the rules of what is placed, which is no `Single` yet.
         if becomes_single {
-            self.take_all_away(index, &key);
+            self.take_all_away(index, key);
         }
-        self.remove_companions(index, &key, &dropped, false)?;
-        self.trust.tombstones.remove(&key);
+        self.remove_companions(index, key, &dropped, false)?;
+        self.trust.tombstones.remove(key);
         if !workload.spec.has_clear_values() {
-            self.erase_clear_values(&key);
+            self.erase_clear_values(key);
         }
-        self.workloads.insert(key, workload);
+        self.workloads.insert(key.clone(), workload);
+        self.edit_lineage(index, key);
         Ok(index)
     }
 

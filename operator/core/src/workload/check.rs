@@ -104,6 +104,8 @@ pub enum SpecError {
     StandbyEverywhere,
     #[error("`failover.fencing: Sidecar` cannot protect {object}, which {why}")]
     Unfenced { object: String, why: &'static str },
+    #[error("`data` {0}")]
+    Data(String),
     #[error("`manifests` must have 1 to {MAX_MANIFESTS} items, not {0}")]
     ManifestCount(usize),
     #[error("`placement.replicas` must be 0, 1 or absent with mode 'Single', not {0}")]
@@ -193,6 +195,7 @@ impl WorkloadSpec {
         check_manifests(&self.manifests, namespace)?;
         self.check_counts()?;
         self.check_timetable()?;
+        self.check_data()?;
         self.check_stops(!self.has_edition())?;
         self.check_bundle()?;
         self.check_routes()?;
@@ -269,7 +272,8 @@ impl WorkloadSpec {
         };
         for manifest in &self.manifests {
             let must_stop = self.stops_with_lease() || standby > 0;
-            let is_exempt = as_level_2 && manifest.group_kind().was_built_in();
+            let is_exempt =
+                as_level_2 && manifest.group_kind().was_built_in() || self.is_driven(manifest);
             if manifest.stop()?.is_none() && must_stop && !is_exempt {
                 return Err(SpecError::NoStop {
                     asked,

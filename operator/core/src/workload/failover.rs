@@ -140,10 +140,14 @@ impl WorkloadSpec {
     /// Whether it has or mounts a `PersistentVolumeClaim`.
     #[must_use]
     pub fn has_claims(&self) -> bool {
-        let claims = |manifest: &Manifest| {
-            manifest.group_kind().kind == "PersistentVolumeClaim" || has_claims(manifest.object())
-        };
-        self.manifests.iter().any(claims)
+        self.manifests.iter().any(Manifest::has_claims)
+    }
+}
+
+impl Manifest {
+    /// Whether it is or mounts a `PersistentVolumeClaim`.
+    pub(crate) fn has_claims(&self) -> bool {
+        self.kind == "PersistentVolumeClaim" || has_claims(self.object())
     }
 }
 

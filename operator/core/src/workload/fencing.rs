@@ -53,7 +53,7 @@ impl WorkloadSpec {
         if self.placement.mode != Mode::Single {
             return Err(SpecError::FencedWithoutNeed);
         }
-        let mut manifests = self.manifests.iter();
+        let mut manifests = self.manifests.iter().filter(|it| !self.is_driven(it));
         let unfenced = manifests.find_map(|it| Some((it, it.unfenced()?)));
         unfenced.map_or(Ok(()), |(manifest, why)| {
             let object = manifest.to_string();
@@ -117,35 +117,12 @@ impl Manifest {
             return;
         };
         let grace = self.grace_seconds().min(most_grace);
-        let environment = [
-            ("HANSE_FENCE_ASK", fence.ask.clone()),
-            ("HANSE_FENCE_KEY", member.to_string()),
-            ("HANSE_FENCE_WORKLOAD", workload.to_string()),
-            ("HANSE_FENCE_GRACE", format!("{grace}s")),
-        ];
-        let environment = environment.map(|(name, value)| json!({"name": name, "value": value}));
-        let container = json!({
-            "image": fence.image,
-            "args": ["fence"],
-            "env": environment,
-            // It starts before the others and runs as long as they do.
-            "restartPolicy": "Always",
-            // The others start only once it is known that they may.
-            "startupProbe": {
-                "exec": {"command": ["/usr/local/bin/hanse-operator", "fence", "--once"]},
-                "periodSeconds": 1, "timeoutSeconds": 3, "failureThreshold": 60,
-            },
-            "resources": {"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"memory": "64Mi"}},
-        });
         let mut first = Vec::new();
         for user in fence_users(pod) {
-            let mut of_user = container.clone();
-            of_user["name"] = if first.is_empty() {
-                json!(CONTAINER)
-            } else {
-                json!(format!("{CONTAINER}-{user}"))
-            };
-            of_user["securityContext"] = security(user);
+            let mut of_user = fence_container(fence, member, workload, grace, user);
+            if !first.is_empty() {
+                of_user["name"] = json!(format!("{CONTAINER}-{user}"));
+            }
             first.push(of_user);
         }
         pod.insert("shareProcessNamespace".into(), json!(true));
@@ -153,6 +130,38 @@ impl Manifest {
         first.extend(containers.as_array().cloned().unwrap_or_default());
         *containers = Value::Array(first);
     }
+}
+
+/// The fence for the processes of `user`. They get `grace` seconds to end.
+pub(crate) fn fence_container(
+    fence: &FenceImage,
+    member: &PublicKey,
+    workload: &WorkloadKey,
+    grace: u32,
+    user: u64,
+) -> Value {
+    let environment = [
+        ("HANSE_FENCE_ASK", fence.ask.clone()),
+        ("HANSE_FENCE_KEY", member.to_string()),
+        ("HANSE_FENCE_WORKLOAD", workload.to_string()),
+        ("HANSE_FENCE_GRACE", format!("{grace}s")),
+    ];
+    let environment = environment.map(|(name, value)| json!({"name": name, "value": value}));
+    json!({
+        "name": CONTAINER,
+        "securityContext": security(user),
+        "image": fence.image,
+        "args": ["fence"],
+        "env": environment,
+        // It starts before the others and runs as long as they do.
+        "restartPolicy": "Always",
+        // The others start only once it is known that they may.
+        "startupProbe": {
+            "exec": {"command": ["/usr/local/bin/hanse-operator", "fence", "--once"]},
+            "periodSeconds": 1, "timeoutSeconds": 3, "failureThreshold": 60,
+        },
+        "resources": {"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"memory": "64Mi"}},
+    })
 }
 
 /// The strategic merge patch that takes the fence off the pods that `object` describes; `None` if they have none. Pods of an object that
@@ -260,7 +269,7 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 
 /// The users that each need a fence: a process may signal the processes of its own user. Root alone, if a container runs as root or its
 /// image decides. Init containers count: some run as long as the others, and a migration must end too.
-fn fence_users(pod: &Map<String, Value>) -> BTreeSet<u64> {
+pub(crate) fn fence_users(pod: &Map<String, Value>) -> BTreeSet<u64> {
     let of_pod = pod
         .get("securityContext")
         .and_then(|it| it["runAsUser"].as_u64());

@@ -1,6 +1,7 @@
 //! The objects that a host must not delete: external resources, and objects with a keep-annotation of Helm, Argo CD or Flux.
 
 use super::{GroupKind, Manifest, SpecError, Stop, WorkloadSpec, references};
+use crate::data::TEMPLATE_CLAIM_ANNOTATION;
 
 /// The annotation of a manifest that says whether it stands for a resource outside the cluster, such as a bucket.
 pub const EXTERNAL_ANNOTATION: &str = "hanse.dev/external";
@@ -109,6 +110,9 @@ impl Manifest {
     /// Why a host must leave this object in place; `None` if it may be deleted. An object that runs pods goes with a move.
     #[must_use]
     pub fn retention(&self, departure: Departure) -> Option<String> {
+        if self.annotation(TEMPLATE_CLAIM_ANNOTATION).is_some() {
+            return Some("the claims of a StatefulSet's templates outlive it".to_owned());
+        }
         if departure == Departure::Moved {
             let stop = self.stop().ok().flatten();
             if self.is_external() && stop != Some(Stop::Delete) {

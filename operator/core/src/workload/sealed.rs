@@ -85,10 +85,10 @@ impl Manifest {
 }
 
 impl WorkloadSpec {
-    /// Whether it has an object whose values are sealed.
+    /// Whether it is sealed: it has an object with secret values, or followers, whose password is derived from the circle's key.
     #[must_use]
     pub fn has_secrets(&self) -> bool {
-        self.manifests.iter().any(Manifest::is_secret)
+        self.data.is_some() || self.manifests.iter().any(Manifest::is_secret)
     }
 
     /// Whether it has values that are not sealed.

@@ -75,6 +75,7 @@ fn owned(generation: u64, replicas: u32) -> OwnedWorkload {
         hosts: [].into_iter().collect(),
         diagnosis: Diagnosis::default(),
         shortage: None,
+        lineage: None,
     }
 }
 

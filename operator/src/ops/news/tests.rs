@@ -40,6 +40,7 @@ fn reported(host: HostStanding, phase: PlacementPhase, message: &str) -> HostSta
         ready: 0,
         runs: true,
         endpoints: None,
+        copy: None,
         rolls_out: false,
         desired: None,
         scaled_by: None,

@@ -74,13 +74,17 @@ impl Host {
             self.certified_removals.lock().remove(key);
             info!(workload = %key, "removed");
         }
+        self.confirm_removal(key, removal.epoch).await
+    }
+
+    pub(super) async fn confirm_removal(&self, key: &WorkloadKey, epoch: Epoch) -> Next {
         // A detached uplink sends no proposals. Each retry would add one more to its queue.
         if !self.uplink.standing().borrow().attached {
             return Next::After(LOOK_AGAIN);
         }
         let confirm = Command::ConfirmRemoval {
             workload: key.clone(),
-            epoch: removal.epoch,
+            epoch,
         };
         match timeout(CONFIRM_WITHIN, self.uplink.propose(confirm)).await {
             Ok(_) => Next::Done,
@@ -211,6 +215,7 @@ impl Host {
             ready: 0,
             runs: true,
             endpoints: None,
+            copy: None,
             rolls_out: false,
             desired: None,
             scaled_by: None,

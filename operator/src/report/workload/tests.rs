@@ -26,6 +26,7 @@ fn workload(hosts: &[Host], diagnosis: Diagnosis) -> OwnedWorkload {
             ready,
             runs: true,
             endpoints: None,
+            copy: None,
             rolls_out: false,
             desired: None,
             scaled_by: None,
@@ -97,7 +98,7 @@ fn a_workload_with_a_claim_is_not_protected() {
         .push(claim.try_into().unwrap());
     assert_eq!(
         condition_text(&status_of(&owned, None, true), PROTECTED),
-        "False NoCopy: its claims have no copy, so it starts with empty volumes in another member: back them up, or let the application replicate"
+        "False NoCopy: its claims have no copy, so it starts with empty volumes in another member: set `spec.data`, or let the application replicate"
     );
 }
 

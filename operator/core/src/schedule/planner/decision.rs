@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{
-    super::{Diagnosis, case::Case, preemption::Offers, select, standby, surge::Budget},
+    super::{Diagnosis, case::Case, data, preemption::Offers, select, standby, surge::Budget},
     Planner, keep,
 };
 use crate::{
@@ -142,13 +142,17 @@ impl Planner {
             &self.heard,
             (&self.order, &self.rooms),
         );
-        let (wishes, unplaced) = match workload.spec.placement.mode {
-            Mode::Divided => select::divided(&case, &mut budget),
-            Mode::Duplicated => select::duplicated(&case),
-            Mode::Single => select::single(&case),
+        let (wishes, unplaced) = match (workload.spec.placement.mode, &workload.spec.data) {
+            (Mode::Divided, _) => select::divided(&case, &mut budget),
+            (Mode::Duplicated, _) => select::duplicated(&case),
+            (Mode::Single, None) => select::single(&case),
+            (Mode::Single, Some(rules)) => data::primary(&case, rules, &self.order),
         };
         let is_everywhere = workload.spec.placement.mode == Mode::Duplicated;
-        let (standbys, lacks_standby) = standby::rows(&case, &wishes, &self.order);
+        let (standbys, lacks_standby) = match workload.spec.data {
+            Some(_) => data::followers(&case, &wishes, &self.order),
+            None => standby::rows(&case, &wishes, &self.order),
+        };
         let lacks_some = unplaced.is_some() || lacks_standby;
         if lacks_some || is_everywhere {
             case.note_full();

@@ -42,6 +42,7 @@ impl Hosts {
                 ready: u32::from(!refuses),
                 runs: !refuses || self.still_runs,
                 endpoints: None,
+                copy: None,
                 rolls_out: false,
                 desired: None,
                 scaled_by: None,

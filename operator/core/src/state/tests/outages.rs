@@ -32,6 +32,7 @@ fn a_loss_is_kept_with_what_ran_there_what_it_cost_and_when_it_ended() {
         replicas: 1,
         cost: Some(cost),
         back_ms: Some(NOW_MS),
+        data: Vec::new(),
     };
     assert_eq!(ledger.state.outages, [outage].into());
 }

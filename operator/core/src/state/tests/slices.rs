@@ -91,6 +91,7 @@ fn report(epoch: Epoch, generation: Generation, ready: u32) -> Arc<PlacementRepo
         ready,
         runs: true,
         endpoints: None,
+        copy: None,
         rolls_out: false,
         desired: None,
         scaled_by: None,

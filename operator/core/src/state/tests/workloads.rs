@@ -48,6 +48,7 @@ fn a_workload_is_created_with_its_authors_signature() {
         home: member("four"),
         generation: Generation(index),
         removed: false,
+        lineage: None,
     };
     assert_eq!(*ledger.state.workloads, OrdMap::unit(workload(WEB), web));
 }
@@ -69,6 +70,7 @@ fn every_member_of_its_owner_changes_a_workload_on_the_generation_it_saw() {
         home: member("four"),
         generation: Generation(changed),
         removed: false,
+        lineage: None,
     };
     assert_eq!(ledger.state.workloads[&workload(WEB)], web);
 }

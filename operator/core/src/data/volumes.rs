@@ -1,0 +1,297 @@
+//! The driver `Volumes`: a mover pod in each member mounts all claims, and followers' movers copy the files from the source's mover.
+
+use serde_json::{Value, json};
+
+use super::{
+    Role,
+    driver::{
+        DATA_LABEL, Driver, Probe, Site, TEMPLATE_CLAIM_ANNOTATION, object_at, object_name, prepend,
+    },
+};
+use crate::{
+    capacity::thousandths,
+    id::WorkloadKey,
+    json::Json,
+    workload::{
+        LAST_PASSIVE_WAVE, Manifest, STOP_ANNOTATION, WAVE_ANNOTATION, WorkloadSpec, fence_users,
+        references,
+    },
+};
+
+pub(super) static DRIVER: Driver = Driver {
+    custom_kind: None,
+    added_kinds: &[("apps", "Deployment"), ("", CLAIM)],
+    check,
+    endpoint,
+    port: 7446,
+    user: "hanse",
+    patch,
+    add,
+    probe: Probe {
+        port: 7447,
+        age: "hanse_copy_age_seconds",
+        always_knows_age: true,
+        position: None,
+        writable: None,
+        problem: Some("hanse_copy_problem"),
+        copy_now: Some("/copy"),
+    },
+    consistency: "Live",
+};
+
+const CLAIM: &str = "PersistentVolumeClaim";
+const NODE: &str = "kubernetes.io/hostname";
+const MAX_CLAIMS: usize = 16;
+const MOVER_WAVE: u8 = LAST_PASSIVE_WAVE + 1;
+
+/// The store holds the last good copy beside the next, each compressed.
+const STORE_FACTOR: u64 = 2;
+const MEBIBYTE: u64 = 1 << 20;
+
+/// A claim to copy.
+struct Claim<'a> {
+    name: String,
+    /// Its manifest, or its template in a `StatefulSet`.
+    object: &'a Json,
+    is_template: bool,
+}
+
+fn claims(spec: &WorkloadSpec) -> Vec<Claim<'_>> {
+    let mut claims = Vec::new();
+    for manifest in &spec.manifests {
+        if manifest.api_version == "v1" && manifest.kind == CLAIM {
+            claims.push(Claim {
+                name: manifest.name.clone(),
+                object: manifest.object(),
+                is_template: false,
+            });
+        }
+        let set = &manifest.object()["spec"];
+        let ordinal = set["ordinals"]["start"].as_u64().unwrap_or(0);
+        for template in set["volumeClaimTemplates"].as_array().unwrap_or_default() {
+            let name = template["metadata"]["name"].as_str().unwrap_or_default();
+            claims.push(Claim {
+                name: format!("{name}-{}-{ordinal}", manifest.name),
+                object: template,
+                is_template: true,
+            });
+        }
+    }
+    claims
+}
+
+impl Claim<'_> {
+    fn bytes(&self) -> Option<u64> {
+        let size = Value::from(&self.object["spec"]["resources"]["requests"]["storage"]);
+        Some(thousandths(size.to_string().trim_matches('"'))? / 1_000)
+    }
+
+    fn objection(&self) -> Option<&'static str> {
+        let spec = &self.object["spec"];
+        if spec["volumeMode"] == "Block" {
+            return Some("is a block device; use `volumeMode: Filesystem`");
+        }
+        if spec["accessModes"]
+            .parts()
+            .any(|it| *it == "ReadWriteOncePod")
+        {
+            return Some("admits one pod, and the mover is a second; use `ReadWriteOnce`");
+        }
+        self.bytes()
+            .is_none()
+            .then_some("has no `resources.requests.storage`")
+    }
+}
+
+fn check(spec: &WorkloadSpec) -> Result<(), String> {
+    let claims = claims(spec);
+    if !(1..=MAX_CLAIMS).contains(&claims.len()) {
+        return Err(format!(
+            "with driver 'Volumes' needs 1 to {MAX_CLAIMS} claims or claim templates in `manifests`, not {}",
+            claims.len()
+        ));
+    }
+    for claim in &claims {
+        if let Some(why) = claim.objection() {
+            return Err(format!("cannot copy claim '{}': it {why}", claim.name));
+        }
+    }
+    if let Some((early, _)) = application_pods(spec).find(|(it, _)| it.wave() <= MOVER_WAVE) {
+        return Err(format!(
+            "starts its mover in wave {MOVER_WAVE}: give {early} a later wave"
+        ));
+    }
+    let mut mounted = spec.manifests.iter().flat_map(|it| references(it.object()));
+    match mounted.find(|id| id.group_kind.is_volume() && claims.iter().all(|it| it.name != id.name))
+    {
+        Some(id) => Err(format!(
+            "cannot copy claim '{}': add it to `manifests`",
+            id.name
+        )),
+        None => Ok(()),
+    }
+}
+
+fn endpoint(_: &WorkloadSpec, key: &WorkloadKey) -> (String, Value) {
+    (object_name(key), json!({DATA_LABEL: key.id()}))
+}
+
+/// The JSON pointer to the specification of its pods, if these mount a claim.
+fn pod_with_claims(manifest: &Manifest) -> Option<&'static str> {
+    let mounts = references(manifest.object())
+        .iter()
+        .any(|it| it.group_kind.is_volume());
+    let has_templates = !manifest.object()["spec"]["volumeClaimTemplates"].is_null();
+    let pointer = manifest.group_kind().pod_pointer();
+    pointer.filter(|_| mounts || has_templates)
+}
+
+/// Keeps pods with claims on the mover's node, to which the volumes are attached.
+fn patch(manifest: &Manifest, object: &mut Value, site: &Site<'_>) {
+    let Some(pod) = pod_with_claims(manifest).and_then(|it| object.pointer_mut(it)) else {
+        return;
+    };
+    let term =
+        json!({"topologyKey": NODE, "labelSelector": {"matchLabels": {DATA_LABEL: site.key.id()}}});
+    prepend(
+        object_at(pod, &["affinity", "podAffinity"]),
+        "requiredDuringSchedulingIgnoredDuringExecution",
+        term,
+    );
+}
+
+fn add(site: &Site<'_>) -> Vec<Value> {
+    let claims = claims(site.spec);
+    let of_templates = claims.iter().filter(|it| it.is_template).map(|it| {
+        let mut claim = json!({"apiVersion": "v1", "kind": CLAIM});
+        claim["spec"] = Value::from(&it.object["spec"]);
+        for field in ["labels", "annotations"] {
+            claim["metadata"][field] = Value::from(&it.object["metadata"][field]);
+        }
+        claim["metadata"]["name"] = json!(it.name);
+        object_at(&mut claim, &["metadata", "annotations"])[TEMPLATE_CLAIM_ANNOTATION] =
+            json!("true");
+        claim
+    });
+    of_templates
+        .chain([store(site, &claims), mover(site, &claims)])
+        .collect()
+}
+
+fn store(site: &Site<'_>, claims: &[Claim<'_>]) -> Value {
+    let sizes = claims.iter().filter_map(Claim::bytes);
+    let mebibytes: u64 = sizes.map(|it| it.div_ceil(MEBIBYTE) * STORE_FACTOR).sum();
+    let mut spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": format!("{mebibytes}Mi")}}});
+    if let Some(class) = claims
+        .first()
+        .and_then(|it| it.object["spec"]["storageClassName"].as_str())
+    {
+        spec["storageClassName"] = json!(class);
+    }
+    json!({"apiVersion": "v1", "kind": CLAIM, "metadata": {"name": object_name(site.key)}, "spec": spec})
+}
+
+/// Its wave makes the application wait until the mover has finished restoring and no longer follows.
+fn mover(site: &Site<'_>, claims: &[Claim<'_>]) -> Value {
+    let (name, labels) = endpoint(site.spec, site.key);
+    let annotations = json!({WAVE_ANNOTATION: MOVER_WAVE.to_string(), STOP_ANNOTATION: "None"});
+    // A new circle means a new password, which a running pod would get a minute late.
+    let circle = json!({"hanse.dev/circle": site.spec.sealed.as_ref().map(|it| it.circle.to_string()).unwrap_or_default()});
+    json!({
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name, "annotations": annotations},
+        "spec": {
+            "replicas": u8::from(site.role != Role::Diverged), "strategy": {"type": "Recreate"}, "selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels, "annotations": circle}, "spec": mover_pod(site, claims)},
+        },
+    })
+}
+
+fn mover_pod(site: &Site<'_>, claims: &[Claim<'_>]) -> Value {
+    let name = object_name(site.key);
+    let mut volumes = vec![
+        json!({"name": "store", "persistentVolumeClaim": {"claimName": name}}),
+        json!({"name": "secret", "secret": {"secretName": name}}),
+    ];
+    let mut mounts = vec![
+        json!({"name": "store", "mountPath": "/store"}),
+        json!({"name": "secret", "mountPath": "/secret", "readOnly": true}),
+    ];
+    for (number, claim) in claims.iter().enumerate() {
+        let volume = format!("claim-{number}");
+        volumes.push(json!({"name": volume, "persistentVolumeClaim": {"claimName": claim.name}}));
+        mounts.push(json!({"name": volume, "mountPath": format!("/volumes/{}", claim.name)}));
+    }
+    let role = if site.role.serves() {
+        "primary"
+    } else {
+        "follower"
+    };
+    let interval = site
+        .spec
+        .data
+        .as_ref()
+        .map_or(0, |it| it.interval().as_secs());
+    let container = json!({
+        "name": "mover", "image": site.image.image, "volumeMounts": mounts, "securityContext": security(site.spec),
+        "args": ["mover", format!("--role={role}"), format!("--source={name}:{}", DRIVER.port), format!("--interval={interval}s")],
+        "readinessProbe": {"httpGet": {"path": "/readyz", "port": DRIVER.probe.port}, "periodSeconds": 1, "timeoutSeconds": 3},
+        "resources": {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"memory": "1Gi"}},
+    });
+    let mut pod = json!({
+        "containers": [container], "volumes": volumes, "automountServiceAccountToken": false, "enableServiceLinks": false,
+        "terminationGracePeriodSeconds": 2,
+    });
+    inherit_scheduling(&mut pod, site.spec);
+    pod
+}
+
+/// The workload's pods that mount claims.
+fn application_pods(spec: &WorkloadSpec) -> impl Iterator<Item = (&Manifest, &Json)> {
+    let manifests = spec.manifests.iter();
+    manifests.filter_map(|it| Some((it, it.object().pointer(pod_with_claims(it)?)?)))
+}
+
+/// Lets the mover run only where the application may run, and beside it if the application runs already.
+fn inherit_scheduling(mover: &mut Value, spec: &WorkloadSpec) {
+    let Some((manifest, pod)) = application_pods(spec).next() else {
+        return;
+    };
+    for field in [
+        "nodeSelector",
+        "tolerations",
+        "securityContext",
+        "priorityClassName",
+    ] {
+        if let Some(value) = pod.get(field) {
+            mover[field] = value.into();
+        }
+    }
+    if let Some(nodes) = pod["affinity"].get("nodeAffinity") {
+        mover["affinity"]["nodeAffinity"] = nodes.into();
+    }
+    if let Some(labels) = manifest.object()["spec"]["template"]["metadata"].get("labels") {
+        let term = json!({"topologyKey": NODE, "labelSelector": {"matchLabels": labels}});
+        mover["affinity"]["podAffinity"] = json!({"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]});
+    }
+}
+
+/// The mover runs as the application's user. If that is root, or not one known user, it needs root to read files and set their owners.
+fn security(spec: &WorkloadSpec) -> Value {
+    let mut users: Vec<_> = application_pods(spec)
+        .filter_map(|(_, pod)| Some(fence_users(Value::from(pod).as_object()?)))
+        .flatten()
+        .collect();
+    users.dedup();
+    let user = match users[..] {
+        [user] => user,
+        _ => 0,
+    };
+    let mut capabilities = json!({"drop": ["ALL"]});
+    if user == 0 {
+        capabilities["add"] = json!(["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID"]);
+    }
+    json!({
+        "runAsUser": user, "runAsNonRoot": user != 0, "capabilities": capabilities,
+        "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "seccompProfile": {"type": "RuntimeDefault"},
+    })
+}

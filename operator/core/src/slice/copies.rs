@@ -1,0 +1,75 @@
+//! The copies of a workload's data as its owner sees them, and whether a failover would keep the data.
+
+use super::{HostStanding, HostState, OwnedWorkload, PlacementPhase};
+use crate::{data::CopyReport, id::MemberName};
+
+/// Why a failover would lose more than `data.maxLoss` allows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Unprotected {
+    /// The workload has no follower.
+    NoFollower,
+    /// A follower cannot copy, with the cause.
+    Failing(MemberName, String),
+    /// A follower has not finished its first copy.
+    FirstCopy(MemberName),
+    /// A follower's lag is above `maxLoss`.
+    Behind(MemberName),
+}
+
+impl HostStanding {
+    /// The report about the copy in this standby.
+    #[must_use]
+    pub fn copy(&self) -> Option<&CopyReport> {
+        let report = self.report.as_ref().filter(|it| it.epoch == self.epoch)?;
+        report.copy.as_deref()
+    }
+
+    /// Why this follower does not protect its workload.
+    fn objection(&self, name: &MemberName) -> Option<Unprotected> {
+        let failing = |cause: &str| Some(Unprotected::Failing(name.clone(), cause.to_owned()));
+        if !self.lease_held {
+            return failing("its lease has ended");
+        }
+        if self.host == HostState::Drained {
+            return failing("it is drained, and would not take over");
+        }
+        let faults = [PlacementPhase::Refused, PlacementPhase::Failed];
+        if let Some(report) = self.report.as_ref().filter(|it| faults.contains(&it.phase)) {
+            return failing(&report.message);
+        }
+        let copy = self.copy().cloned().unwrap_or_default();
+        match (copy.problem, copy.as_of_ms) {
+            (Some(problem), _) => failing(&problem),
+            (None, None) => Some(Unprotected::FirstCopy(name.clone())),
+            (None, Some(_)) => (!copy.is_current).then(|| Unprotected::Behind(name.clone())),
+        }
+    }
+}
+
+impl OwnedWorkload {
+    /// The standbys that copy its data.
+    pub fn followers(&self) -> impl Iterator<Item = (&MemberName, &HostStanding)> {
+        self.hosts.iter().filter(|(name, host)| {
+            host.standby
+                && self
+                    .lineage
+                    .as_ref()
+                    .is_some_and(|it| !it.has_own_writes(name))
+        })
+    }
+
+    /// The followers with a current copy, or else the objection to the first follower.
+    pub fn protection(&self) -> Result<Vec<&MemberName>, Unprotected> {
+        let (mut current, mut first_objection) = (Vec::new(), None);
+        for (name, host) in self.followers() {
+            match host.objection(name) {
+                None => current.push(name),
+                objection => first_objection = first_objection.or(objection),
+            }
+        }
+        if current.is_empty() {
+            return Err(first_objection.unwrap_or(Unprotected::NoFollower));
+        }
+        Ok(current)
+    }
+}

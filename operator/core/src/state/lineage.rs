@@ -1,0 +1,196 @@
+//! The rules for workloads with `spec.data`: a member with writes that no other member has keeps its objects, as a standby.
+
+use super::{Keep, Removal, State, Workload, outages::DataLoss};
+use crate::{
+    command::PlacementChange,
+    data::{Lineage, Role},
+    id::{Epoch, MemberName, WorkloadKey},
+    reason::Reason,
+};
+
+impl State {
+    /// Where the data of a workload is; `None` without `spec.data`, and before its first placement.
+    #[must_use]
+    pub fn lineage(&self, workload: &WorkloadKey) -> Option<&Lineage> {
+        let row = self.workloads.get(workload).filter(|it| !it.removed)?;
+        row.lineage.as_ref()
+    }
+
+    fn lineage_mut(&mut self, workload: &WorkloadKey) -> Option<&mut Lineage> {
+        self.workloads.get_mut(workload)?.lineage.as_mut()
+    }
+
+    /// The role of a host or standby of a workload with `spec.data`.
+    pub(crate) fn role(&self, workload: &WorkloadKey, member: &MemberName) -> Option<Role> {
+        self.workloads.get(workload)?.spec.data.as_ref()?;
+        Some(match self.lineage(workload) {
+            _ if self.placements.get(workload, member).is_some() => Role::Primary,
+            Some(lineage) if lineage.source == *member => Role::Source,
+            Some(lineage) if lineage.diverged.contains(member) => Role::Diverged,
+            Some(_) | None => Role::Follower {
+                handover: self.handover(workload),
+            },
+        })
+    }
+
+    /// The epoch at which the source was demoted, once it has confirmed that it takes no more writes.
+    pub(crate) fn handover(&self, workload: &WorkloadKey) -> Option<Epoch> {
+        let source = &self.lineage(workload)?.source;
+        let is_confirmed = self.removals.get(workload, source).is_none();
+        let demoted = self.prepared.get(workload, source);
+        demoted.copied().filter(|_| is_confirmed)
+    }
+
+    /// Whether `member` is a standby that may still take writes.
+    pub(super) fn is_being_demoted(&self, workload: &WorkloadKey, member: &MemberName) -> bool {
+        let lineage = self
+            .workloads
+            .get(workload)
+            .and_then(|it| it.lineage.as_ref());
+        lineage.is_some_and(|it| it.source == *member)
+            && self.removals.get(workload, member).is_some()
+    }
+
+    /// Whether no plan may remove the standby in `member`. A revoked member never serves its data again.
+    pub(crate) fn keeps_data_in(&self, workload: &WorkloadKey, member: &MemberName) -> bool {
+        let lineage = self.lineage(workload);
+        lineage.is_some_and(|it| it.has_own_writes(member))
+            && self.prepared.get(workload, member).is_some()
+            && self
+                .members
+                .get(member)
+                .is_some_and(|it| !it.lease.is_revoked())
+    }
+
+    /// Whether the row places a workload on its source, on a follower after a handover, or admits a loss.
+    pub(super) fn follows_lineage(&self, row: &PlacementChange) -> bool {
+        let (workload, member) = (&row.workload, &row.member);
+        let Some(lineage) = self.lineage(workload) else {
+            return true;
+        };
+        let source = self.members.get(&lineage.source);
+        match row.reason {
+            _ if lineage.source == *member => true,
+            Reason::DataLost { .. } => {
+                source.is_none_or(|it| !it.lease.is_held())
+                    || self.prepared.get(workload, &lineage.source).is_none()
+            }
+            _ => {
+                self.handover(workload).is_some()
+                    && self.prepared.get(workload, member).is_some()
+                    && !lineage.diverged.contains(member)
+            }
+        }
+    }
+
+    /// Makes a primary whose placement was just taken away a standby. It confirms the removal once it takes no more writes.
+    /// A primary that cannot hand over, and whose loss was accepted, removes its objects instead. Both keep their claims.
+    pub(super) fn demote(&mut self, index: u64, row: &PlacementChange) {
+        let (workload, member, time_ms) = (&row.workload, &row.member, self.time_ms);
+        if self.lineage(workload).is_none() {
+            return;
+        }
+        if let Some(lineage) = self.lineage_mut(workload) {
+            lineage.demoted_ms = Some(time_ms);
+        }
+        let Some(removal) = self.removals.get(workload, member).copied() else {
+            return;
+        };
+        let removal = Removal {
+            keep: Keep::Volumes,
+            ..removal
+        };
+        self.removals
+            .insert(workload.clone(), member.clone(), removal);
+        if !matches!(row.reason, Reason::DataLost { .. }) {
+            self.prepared
+                .insert(workload.clone(), member.clone(), Epoch(index));
+        }
+    }
+
+    /// Makes the member of `row` the source.
+    pub(super) fn promote(&mut self, index: u64, row: &PlacementChange) {
+        let key = &row.workload;
+        let Some(Workload { spec, lineage, .. }) = self.workloads.get(key) else {
+            return;
+        };
+        let is_primary = self.placements.get(key, &row.member).is_some();
+        if spec.data.is_none() || is_primary {
+            return;
+        }
+        let mut next = Lineage::new(row.member.clone(), Epoch(index));
+        if let Some(last) = lineage.clone() {
+            next.diverged = last.diverged;
+            if let Reason::DataLost { after_ms, .. } = row.reason {
+                next.diverged.insert(last.source.clone());
+                let workload = key.clone();
+                self.note_data_loss(&last.source, DataLoss { workload, after_ms });
+            }
+            // Its role changes, and a host applies objects again only for a new epoch.
+            if self.prepared.get(key, &last.source).is_some() {
+                self.prepared.insert(key.clone(), last.source, Epoch(index));
+            }
+        }
+        next.diverged
+            .retain(|it| *it != row.member && self.prepared.get(key, it).is_some());
+        if let Some(workload) = self.workloads.get_mut(key) {
+            workload.lineage = Some(next);
+        }
+    }
+
+    /// Follows an edit that adds or removes `spec.data`, or asks for a resync.
+    pub(super) fn edit_lineage(&mut self, index: u64, key: &WorkloadKey) {
+        let Some(Workload { spec, lineage, .. }) = self.workloads.get(key) else {
+            return;
+        };
+        match (spec.data.clone(), lineage.clone()) {
+            (None, None) => {}
+            (Some(_), None) => {
+                let primary = self.placements.of(key).next();
+                let lineage = primary.map(|(host, row)| Lineage::new(host.clone(), row.epoch));
+                self.set_lineage(key, lineage);
+            }
+            (None, Some(last)) => {
+                for member in last.diverged.iter().chain([&last.source]) {
+                    if self.removals.get(key, member).is_some() {
+                        self.prepared.remove(key, member);
+                    }
+                }
+                self.set_lineage(key, None);
+            }
+            (Some(data), Some(lineage)) => {
+                for (member, epoch) in data.resync {
+                    if member != lineage.source && self.prepared.get(key, &member) == Some(&epoch) {
+                        self.resync(index, key, member);
+                    }
+                }
+            }
+        }
+    }
+
+    fn set_lineage(&mut self, key: &WorkloadKey, lineage: Option<Lineage>) {
+        if let Some(workload) = self.workloads.get_mut(key) {
+            workload.lineage = lineage;
+        }
+    }
+
+    /// Has a standby delete its objects and claims. A later plan may make it a follower again.
+    fn resync(&mut self, index: u64, key: &WorkloadKey, member: MemberName) {
+        self.prepared.remove(key, &member);
+        if let Some(lineage) = self.lineage_mut(key) {
+            lineage.diverged.remove(&member);
+        }
+        self.require_removal(index, (member, true), key, Keep::Nothing);
+    }
+
+    /// The latest time at which a lost source can have taken a write that was not fenced, in milliseconds since 1970.
+    pub(crate) fn source_lost_ms(&self, lineage: &Lineage) -> u64 {
+        let lease = self.members.get(&lineage.source).map(|it| it.lease);
+        let mut outages = self.outages.iter();
+        let outage = outages.find(|it| {
+            it.member == lineage.source && lease.is_some_and(|lease| lease.epoch().0 == it.index)
+        });
+        let times = [outage.map(|it| it.time_ms), lineage.demoted_ms];
+        times.into_iter().flatten().min().unwrap_or(self.time_ms)
+    }
+}

@@ -1,0 +1,139 @@
+//! `spec.data`: the rules by which the standbys of a `Single` workload copy its data.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Manifest, Mode, SpecError, WorkloadSpec};
+use crate::id::{Epoch, MemberName};
+
+const DEFAULT_INTERVAL: Duration = Duration::from_mins(1);
+
+/// The default `maxLoss` of a stream, and the part of the default for volumes that is not intervals.
+const DEFAULT_MAX_LOSS: Duration = Duration::from_secs(30);
+
+/// A copy ages by this much while the loss of its primary is being noticed.
+const DETECTION: Duration = Duration::from_secs(10);
+
+const LONGEST: Duration = Duration::from_hours(24 * 7);
+
+/// The most entries of `resync`; the CRD states the same bound.
+const MAX_RESYNCS: usize = 32;
+
+/// How data is copied. Its JSON is the JSON that users write.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DataRules {
+    /// The mechanism.
+    pub driver: DataDriver,
+    /// The time between two copies of volumes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval: Option<String>,
+    /// The largest lag at which a copy is promoted without a user's consent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_loss: Option<String>,
+    /// The epoch of a lost primary whose unreplicated writes the user gives up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accept_loss: Option<Epoch>,
+    /// The copies to delete and make again, each with its epoch.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub resync: BTreeMap<MemberName, Epoch>,
+}
+
+/// A mechanism that copies data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DataDriver {
+    /// Hanse's mover copies the files of all claims.
+    Volumes,
+    /// The operator of that name streams the log of `PostgreSQL`.
+    CloudNativePG,
+}
+
+impl DataRules {
+    /// The time between two copies; zero for a stream.
+    #[must_use]
+    pub fn interval(&self) -> Duration {
+        match self.driver {
+            DataDriver::Volumes => parsed(self.interval.as_deref()).unwrap_or(DEFAULT_INTERVAL),
+            DataDriver::CloudNativePG => Duration::ZERO,
+        }
+    }
+
+    /// The largest lag at which a copy is promoted without a user's consent.
+    #[must_use]
+    pub fn max_loss(&self) -> Duration {
+        parsed(self.max_loss.as_deref()).unwrap_or_else(|| DEFAULT_MAX_LOSS + 3 * self.interval())
+    }
+
+    fn check(&self) -> Result<(), SpecError> {
+        let out_of_range = |field, expected| Err(SpecError::OutOfRange { field, expected });
+        for (field, text) in [
+            ("data.interval", self.interval.as_deref()),
+            ("data.maxLoss", self.max_loss.as_deref()),
+        ] {
+            if text.is_some() && parsed(text).is_none() {
+                return out_of_range(field, "from 1s to 168h");
+            }
+        }
+        if self.interval.is_some() && self.driver != DataDriver::Volumes {
+            return out_of_range("data.interval", "absent: this driver copies continuously");
+        }
+        if self.max_loss() < self.interval() + DETECTION {
+            return out_of_range(
+                "data.maxLoss",
+                "at least `data.interval` plus 10s, the time to notice a loss",
+            );
+        }
+        if self.resync.len() > MAX_RESYNCS {
+            return out_of_range("data.resync", "at most 32 members");
+        }
+        Ok(())
+    }
+}
+
+fn parsed(text: Option<&str>) -> Option<Duration> {
+    let text = text?;
+    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let seconds = match unit {
+        "s" => 1,
+        "m" => 60,
+        "h" => 3_600,
+        _ => return None,
+    };
+    let duration = Duration::from_secs(u64::from(number.parse::<u32>().ok()?) * seconds);
+    (!duration.is_zero() && duration <= LONGEST).then_some(duration)
+}
+
+impl WorkloadSpec {
+    pub(super) fn check_data(&self) -> Result<(), SpecError> {
+        let Some(data) = &self.data else {
+            return Ok(());
+        };
+        data.check()?;
+        if self.placement.mode != Mode::Single {
+            return Err(SpecError::Data(
+                "needs `placement.mode: Single`: data has one writer".to_owned(),
+            ));
+        }
+        if self.failover.standby == 0 {
+            return Err(SpecError::Data(
+                "needs `failover.standby` of at least 1: the standbys keep the copies".to_owned(),
+            ));
+        }
+        if self.preemptible {
+            return Err(SpecError::Data(
+                "excludes `preemptible`: a primary leaves only with its data".to_owned(),
+            ));
+        }
+        (data.driver.declaration().check)(self).map_err(SpecError::Data)
+    }
+
+    /// Whether the data driver starts and stops this manifest.
+    pub(crate) fn is_driven(&self, manifest: &Manifest) -> bool {
+        let driven = self
+            .data
+            .as_ref()
+            .and_then(|it| it.driver.declaration().custom_kind);
+        driven.is_some_and(|it| manifest.api_version == it.api_version && manifest.kind == it.kind)
+    }
+}

@@ -1,0 +1,76 @@
+//! The lag of each copy of this owner's data, from the slice at each scrape. The labels name workloads with `spec.data` and members.
+
+use std::{sync::Arc, time::Duration};
+
+use hanse_core::slice::Slice;
+use prometheus::{
+    GaugeVec, Opts,
+    core::{Collector, Desc},
+    proto::MetricFamily,
+};
+
+use crate::environment::Clock;
+
+/// Returns the newest slice without blocking.
+type Slices = Box<dyn Fn() -> Option<Arc<Slice>> + Send + Sync>;
+
+/// The gauges about copies of data.
+pub struct CopyMetrics {
+    slices: Slices,
+    clock: Clock,
+    lag: GaugeVec,
+    protected: GaugeVec,
+}
+
+impl CopyMetrics {
+    /// A collector to register.
+    pub fn new(slices: Slices, clock: Clock) -> Result<Self, prometheus::Error> {
+        let lag = Opts::new(
+            "hanse_data_lag_seconds",
+            "Age of the newest complete copy of a workload's data in a follower.",
+        );
+        let protected = Opts::new(
+            "hanse_data_protected",
+            "1 while a follower has a copy within maxLoss, else 0.",
+        );
+        Ok(Self {
+            slices,
+            clock,
+            lag: GaugeVec::new(lag, &["workload", "member"])?,
+            protected: GaugeVec::new(protected, &["workload"])?,
+        })
+    }
+
+    fn show(&self, slice: &Slice) {
+        let workloads = slice.workloads.iter();
+        for (key, owned) in workloads.filter(|(_, it)| it.spec.data.is_some() && !it.removed) {
+            let workload = format!("{}/{}", key.namespace, key.name);
+            self.protected
+                .with_label_values(&[&workload])
+                .set(owned.protection().is_ok().into());
+            for (member, host) in owned.followers() {
+                if let Some(as_of_ms) = host.copy().and_then(|it| it.as_of_ms) {
+                    let lag = Duration::from_millis(self.clock.now_ms().saturating_sub(as_of_ms));
+                    self.lag
+                        .with_label_values(&[workload.as_str(), member.as_str()])
+                        .set(lag.as_secs_f64());
+                }
+            }
+        }
+    }
+}
+
+impl Collector for CopyMetrics {
+    fn desc(&self) -> Vec<&Desc> {
+        [self.lag.desc(), self.protected.desc()].concat()
+    }
+
+    fn collect(&self) -> Vec<MetricFamily> {
+        self.lag.reset();
+        self.protected.reset();
+        if let Some(slice) = (self.slices)() {
+            self.show(&slice);
+        }
+        [self.lag.collect(), self.protected.collect()].concat()
+    }
+}

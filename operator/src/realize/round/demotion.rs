@@ -1,0 +1,34 @@
+//! A former primary of `spec.data` keeps its objects. It confirms the removal of its placement once it takes no more writes.
+
+use hanse_core::{id::WorkloadKey, state::Removal};
+
+use super::LOOK_AGAIN;
+use crate::{
+    cluster::{CallError, agenda::Next},
+    realize::{host::Host, remove::ends},
+};
+
+impl Host {
+    /// To be called after the objects were applied for the new role.
+    pub(super) async fn confirm_demotion(&self, key: &WorkloadKey, removal: Removal) -> Next {
+        match self.takes_writes(key).await {
+            Ok(false) => self.confirm_removal(key, removal.epoch).await,
+            Ok(true) => Next::After(LOOK_AGAIN),
+            Err(_) => Next::Retry,
+        }
+    }
+
+    async fn takes_writes(&self, key: &WorkloadKey) -> Result<bool, CallError> {
+        let Some(inventory) = self.inventories.lock().get(key).cloned() else {
+            return Ok(false);
+        };
+        for (id, entry, _) in inventory.to_stop() {
+            if let Some(object) = self.objects.get(id, &entry.version).await?
+                && ends(&self.objects, id, entry, &object).await?.is_some()
+            {
+                return Ok(true);
+            }
+        }
+        Ok(self.copies.may_take_writes(key))
+    }
+}
