@@ -10,6 +10,7 @@
 //! with its process, so the host's network and mounts never change.
 
 mod client;
+pub mod data;
 pub mod install;
 mod machine;
 mod namespace;

@@ -31,19 +31,23 @@ const KUBECTL: &str = "kubectl";
 /// Go programs that are built together.
 struct Programs {
     title: &'static str,
-    /// Directories below `e2e/testbed`, each with one `main.go`.
+    /// Directories below `e2e/testbed`, each with a `main.go`.
     packages: [&'static str; 2],
+    /// Their other source files.
+    more_files: &'static [&'static str],
 }
 
 const CONTROL_PLANE: Programs = Programs {
     title: "Building Kubernetes, etcd, kwok and Helm (only this once)",
     packages: [".", "./kubectl"],
+    more_files: &[],
 };
 
 /// Needed for real pods only, so the demo does not wait for them.
 const NODE: Programs = Programs {
     title: "Building kubelet, kube-proxy and CoreDNS (only this once)",
     packages: ["./node", "./pod"],
+    more_files: &["pod/data.go"],
 };
 
 /// No debug information, which the linker would drop. No inlining outside the standard library, where a control plane spends
@@ -201,7 +205,11 @@ fn fingerprint(programs: &Programs, sources: &Path, go: &str) -> Result<String, 
     let mains = programs
         .packages
         .map(|package| format!("{package}/main.go"));
-    for name in mains.iter().map(String::as_str).chain(["go.mod", "go.sum"]) {
+    let files = mains
+        .iter()
+        .map(String::as_str)
+        .chain(programs.more_files.iter().copied());
+    for name in files.chain(["go.mod", "go.sum"]) {
         let path = sources.join(name);
         let content = fs::read(&path).map_err(|source| TestbedError::Cache { path, source })?;
         hash.update(content.len().to_le_bytes());

@@ -16,7 +16,7 @@ use anyhow::{Result, ensure};
 use hanse_e2e::{
     SOON, await_condition, hold_condition,
     package::VERSION,
-    real::{self, Machine, OPERATOR_REPOSITORY, RealFleet, install},
+    real::{self, Machine, OPERATOR_REPOSITORY, RealFleet, data, install},
 };
 use serde_json::{Value, json};
 
@@ -51,6 +51,18 @@ async fn an_application_survives_upgrades_and_the_loss_of_a_cluster() -> Result<
     a_fence_holds_without_any_operator(&fleet, &ticks).await?;
     assert_eq!(["quick", "fenced"].map(|it| ticks.overlap(it)), [None; 2]);
     fleet.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and PostgreSQL: `.ci/run data` runs it"]
+async fn data_survives_a_drain_a_power_loss_and_a_partition() -> Result<()> {
+    let outcomes = Box::pin(data::run(&[data::FILES, data::ORDERS])).await?;
+    for (workload, by_event) in outcomes {
+        assert_eq!(by_event["drain"].lost_writes, 0, "{workload}");
+        // Otherwise the check of the reported bound would have checked nothing.
+        assert!(by_event["accepted_loss"].lost_writes > 0, "{workload}");
+    }
+    Ok(())
 }
 
 async fn an_upgrade_fails_no_request_and_restarts_no_container(fleet: &RealFleet) -> Result<()> {

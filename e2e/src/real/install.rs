@@ -16,7 +16,16 @@ pub async fn as_the_readme_says(fleet: &RealFleet) -> Result<()> {
 
 /// The same with one gateway pod in each member, by the steps of `docs/gateways.md`.
 pub async fn with_gateways(fleet: &RealFleet) -> Result<()> {
-    install(fleet, "--set gateway.enabled=true,gateway.replicas=1").await?;
+    with_gateways_and(fleet, "").await
+}
+
+/// The same with more flags for Helm.
+pub(super) async fn with_gateways_and(fleet: &RealFleet, helm_flags: &str) -> Result<()> {
+    install(
+        fleet,
+        &format!("--set gateway.enabled=true,gateway.replicas=1 {helm_flags}"),
+    )
+    .await?;
     let grant = r#"kubectl patch hostingpolicy guests --type=json -p '[{"op": "add", "path": "/spec/grants/0/gateway", "value": true}]'"#;
     for machine in &fleet.machines {
         machine

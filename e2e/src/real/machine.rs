@@ -3,6 +3,7 @@
 use std::{
     env, fs, io,
     net::Ipv4Addr,
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -172,14 +173,30 @@ impl Machine {
             "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "kubernetes.io/no-provisioner",
             "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
         });
-        let volume = json!({
-            "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "local"},
-            "spec": {
-                "storageClassName": "local", "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"],
-                "hostPath": {"path": self.directory.join("volume")},
-            },
-        });
+        let volume = self.volume("volume", "1Gi");
         self.apply(&format!("{class}\n{volume}")).await
+    }
+
+    /// Adds empty volumes of 2 GiB to the default storage class.
+    pub(super) async fn add_volumes(&self, count: usize) -> Result<()> {
+        let mut volumes = Vec::new();
+        for name in (0..count).map(|number| format!("volume-{number}")) {
+            let path = self.directory.join(&name);
+            fs::create_dir(&path)?;
+            fs::set_permissions(path, fs::Permissions::from_mode(0o777))?;
+            volumes.push(self.volume(&name, "2Gi").to_string());
+        }
+        self.apply(&volumes.join("\n")).await
+    }
+
+    fn volume(&self, name: &str, size: &str) -> serde_json::Value {
+        json!({
+            "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name},
+            "spec": {
+                "storageClassName": "local", "capacity": {"storage": size}, "accessModes": ["ReadWriteOnce"],
+                "hostPath": {"path": self.directory.join(name)},
+            },
+        })
     }
 
     pub(super) async fn power_off(&mut self, switch: &Switch) -> Result<()> {

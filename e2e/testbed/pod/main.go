@@ -6,6 +6,9 @@
 //	pod tick [stubborn]  prints the Unix time in milliseconds ten times a second; "stubborn" ignores SIGTERM
 //	pod get              requests each URL on standard input, and prints a line with the status and the body
 //	pod load DNS HOST    fills the cache of DNS and prints a line; requests HOST 200 times a second until standard input ends; prints JSON
+//	pod files DIRECTORY  stores a file for each request on port 8080
+//	pod write KIND ADDR  writes "files" or "rows" twenty times a second, and prints each acknowledged write
+//	pod list KIND ADDR   prints the ids of the stored writes
 package main
 
 import (
@@ -28,7 +31,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		log.Fatal("usage: pod pause|serve|count|tick|get|load [ARGUMENTS]")
+		log.Fatal("usage: pod pause|serve|count|tick|get|load|files|write|list [ARGUMENTS]")
 	}
 	switch os.Args[1] {
 	case "pause":
@@ -43,6 +46,12 @@ func main() {
 		get()
 	case "load":
 		load(os.Args[2], os.Args[3])
+	case "files":
+		serveFiles(os.Args[2])
+	case "write":
+		write(open(os.Args[2], os.Args[3]))
+	case "list":
+		list(open(os.Args[2], os.Args[3]))
 	default:
 		log.Fatalf("unknown job %q", os.Args[1])
 	}

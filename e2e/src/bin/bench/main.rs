@@ -8,6 +8,7 @@
 //! | [`bulk`] | from the loss of a cluster to everything that it ran |
 //! | [`soak`] | whatever happens though nothing fails, over bad links and with busy processors |
 //! | [`traffic`] | the outage that a client sees on real pods, and DNS [`queries`] a second |
+//! | [`data`] | the outage and the loss of a database and a volume on real pods, and copies beside restic |
 //! | [`planner`] | plans alone, in memory |
 //! | [`ledger`] | decisions alone, with real disks, beside etcd |
 //!
@@ -15,6 +16,7 @@
 
 mod bulk;
 mod crowded;
+mod data;
 mod failover;
 mod gateway;
 mod ledger;
@@ -53,6 +55,8 @@ enum Bench {
     Soak(soak::Arguments),
     /// The outage that a client sees. Needs root, containerd and unbound.
     Traffic(traffic::Arguments),
+    /// The outage and the loss of data. Needs root, containerd, postgresql-15 and restic.
+    Data(data::Arguments),
     /// What a plan costs.
     Planner(planner::Arguments),
     /// What a decision costs.
@@ -68,6 +72,7 @@ async fn main() -> Result<()> {
         Bench::Bulk(arguments) => bulk::run(arguments).await,
         Bench::Soak(arguments) => soak::run(arguments).await,
         Bench::Traffic(arguments) => traffic::run(arguments).await,
+        Bench::Data(arguments) => data::run(arguments).await,
         Bench::Planner(arguments) => planner::run(&arguments),
         Bench::Ledger(arguments) => ledger::run(arguments).await,
     }

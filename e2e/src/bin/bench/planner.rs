@@ -141,6 +141,7 @@ impl Fleet {
             completed: BTreeMap::new(),
             failed: BTreeMap::new(),
             avoided: BTreeMap::new(),
+            lineage: None,
             longest_grace: 30,
         };
         self.state.workloads.insert(key, workload);

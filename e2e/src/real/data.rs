@@ -1,0 +1,287 @@
+//! Clients write numbered rows to `PostgreSQL` and numbered files to a volume through a drain, a power loss, a partition and a stale copy.
+//!
+//! Each event is an error if two servers took writes at once, or if a write is missing that Hanse did not report as possibly lost. The
+//! primaries alternate between bergen and riga, so that the owner's cluster stays up and shows the status.
+
+mod setup;
+mod writes;
+
+use std::{
+    collections::BTreeMap,
+    io::{self, Write as _},
+};
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::Value;
+
+pub use self::writes::Outcome;
+use self::writes::Writes;
+use super::{Machine, RealFleet};
+use crate::condition::{SOON, await_condition};
+
+const MEMBERS: [&str; 3] = ["lubeck", "bergen", "riga"];
+
+/// The only cluster of the workloads' owner, `amber`.
+const HOME: &str = "lubeck";
+
+/// A workload of `examples/`, and the arguments of its client.
+#[derive(Clone, Copy)]
+pub struct Store {
+    /// The name of the workload.
+    pub name: &'static str,
+    kind: &'static str,
+    address: &'static str,
+}
+
+/// The file server of `examples/data-volumes.yaml`.
+pub const FILES: Store = Store {
+    name: "files",
+    kind: "files",
+    address: "files:8080",
+};
+
+/// The database of `examples/data-postgresql.yaml`.
+pub const ORDERS: Store = Store {
+    name: "orders",
+    kind: "rows",
+    address: "orders-primary:5432",
+};
+
+/// The outcomes by workload and event.
+pub type Outcomes = BTreeMap<&'static str, BTreeMap<&'static str, Outcome>>;
+
+/// Runs all events.
+pub async fn run(stores: &[Store]) -> Result<Outcomes> {
+    let mut drill = Drill {
+        fleet: setup::start(stores).await?,
+        writes: stores.iter().map(|it| Writes::new(*it)).collect(),
+        outcomes: Outcomes::new(),
+    };
+    drill
+        .await_copies(HOME, &["bergen", "riga"], "Current")
+        .await?;
+    drill.start_clients().await?;
+    drill.drain().await?;
+    drill.power_loss().await?;
+    drill.partition().await?;
+    drill.stale_copy().await?;
+    drill.fleet.end().await?;
+    Ok(drill.outcomes)
+}
+
+struct Drill {
+    fleet: RealFleet,
+    writes: Vec<Writes>,
+    outcomes: Outcomes,
+}
+
+fn namespace_in(machine: &Machine) -> &'static str {
+    if machine.name() == HOME {
+        "shop"
+    } else {
+        "amber--shop"
+    }
+}
+
+impl Drill {
+    async fn drain(&mut self) -> Result<()> {
+        self.shell("riga", "kubectl hanse cordon riga").await?;
+        self.shell(HOME, "kubectl hanse drain lubeck --wait")
+            .await?;
+        self.await_copies("bergen", &[HOME, "riga"], "Current")
+            .await?;
+        self.shell("riga", "kubectl hanse uncordon riga").await?;
+        self.judge("drain", &MEMBERS, None).await
+    }
+
+    async fn power_loss(&mut self) -> Result<()> {
+        self.fleet.power_off("bergen").await?;
+        self.await_copies("riga", &[HOME], "Current").await?;
+        self.read_logs()?;
+        self.fleet.power_on("bergen").await?;
+        self.judge("power_loss", &MEMBERS, Some("bergen")).await?;
+        self.resync("riga", "bergen").await
+    }
+
+    async fn partition(&mut self) -> Result<()> {
+        self.connect("riga", false).await?;
+        self.await_copies("bergen", &[HOME], "Current").await?;
+        self.connect("riga", true).await?;
+        self.judge("partition", &MEMBERS, Some("riga")).await?;
+        self.resync("bergen", "riga").await
+    }
+
+    /// The followers cannot reach the primary for longer than `maxLoss`, and then it is lost.
+    async fn stale_copy(&mut self) -> Result<()> {
+        let block = "iptables -t raw -A PREROUTING -p tcp --dport 7445 -j DROP";
+        self.shell("bergen", block).await?;
+        self.await_copies("bergen", &[HOME, "riga"], "Behind")
+            .await?;
+        self.await_message("Protected", "").await?;
+        self.fleet.power_off("bergen").await?;
+        self.await_message("Placed", "kubectl hanse accept-loss")
+            .await?;
+        for writes in &self.writes {
+            let accept = format!("kubectl hanse accept-loss shop/{} --yes", writes.store.name);
+            self.shell(HOME, &accept).await?;
+        }
+        self.await_copies("riga", &[HOME], "Current").await?;
+        self.judge("accepted_loss", &[HOME, "riga"], Some("bergen"))
+            .await
+    }
+
+    async fn resync(&mut self, primary: &str, member: &str) -> Result<()> {
+        self.await_copies(primary, &[member], "Diverged").await?;
+        for writes in &self.writes {
+            let resync = format!(
+                "kubectl hanse resync shop/{} {member} --yes",
+                writes.store.name
+            );
+            self.shell(HOME, &resync).await?;
+        }
+        self.await_copies(primary, &[member], "Current").await?;
+        self.await_clients(&MEMBERS).await
+    }
+
+    async fn shell(&self, member: &str, script: &str) -> Result<String> {
+        self.fleet.machine(member)?.shell(script).await
+    }
+
+    async fn connect(&self, member: &str, is_connected: bool) -> Result<()> {
+        let machine = self.fleet.machine(member)?;
+        machine
+            .set_connected(&self.fleet.switch, is_connected)
+            .await
+    }
+
+    async fn status(&self, store: Store) -> Result<Value> {
+        let get = format!(
+            "kubectl get fwl {} -n shop -o jsonpath={{.status}}",
+            store.name
+        );
+        Ok(serde_json::from_str(&self.shell(HOME, &get).await?)?)
+    }
+
+    /// Waits until each workload is ready in `primary`, and its copies in `members` have this state.
+    async fn await_copies(&self, primary: &str, members: &[&str], state: &str) -> Result<()> {
+        for Writes { store, .. } in &self.writes {
+            let wanted = format!(
+                "{} runs in {primary}, and {members:?} are {state}",
+                store.name
+            );
+            await_condition(&wanted, SOON, async || {
+                let status = self.status(*store).await?;
+                let copies = status["data"]["copies"]
+                    .as_array()
+                    .cloned()
+                    .unwrap_or_default();
+                let has_state = |member: &&str| {
+                    copies
+                        .iter()
+                        .any(|it| it["member"] == *member && it["state"] == state)
+                };
+                ensure!(
+                    status["data"]["primary"] == primary
+                        && status["ready"] == 1
+                        && members.iter().all(has_state),
+                    "{status}"
+                );
+                Ok(())
+            })
+            .await?;
+            writeln!(io::stderr(), "{wanted}")?;
+        }
+        Ok(())
+    }
+
+    /// Waits until a condition of each workload is false, with these words.
+    async fn await_message(&self, condition: &str, words: &str) -> Result<()> {
+        for Writes { store, .. } in &self.writes {
+            let found = await_condition(format!("{condition} is false"), SOON, async || {
+                let status = self.status(*store).await?;
+                let mut conditions = status["conditions"].as_array().into_iter().flatten();
+                let found =
+                    conditions.find(|it| it["type"] == condition && it["status"] == "False");
+                let message = found
+                    .and_then(|it| it["message"].as_str())
+                    .filter(|it| it.contains(words));
+                message
+                    .map(str::to_owned)
+                    .with_context(|| status.to_string())
+            })
+            .await?;
+            writeln!(io::stderr(), "{} {condition}=False: {found}", store.name)?;
+        }
+        Ok(())
+    }
+
+    async fn start_clients(&mut self) -> Result<()> {
+        for machine in &self.fleet.machines {
+            for writes in &self.writes {
+                machine.apply(&setup::client(machine, writes.store)).await?;
+            }
+        }
+        self.await_clients(&MEMBERS).await
+    }
+
+    fn read_logs(&mut self) -> Result<()> {
+        self.writes
+            .iter_mut()
+            .try_for_each(|it| it.read_logs(&self.fleet))
+    }
+
+    /// Waits until the clients in `members` have written again.
+    async fn await_clients(&mut self, members: &[&str]) -> Result<()> {
+        let since = writes::now_ms()?;
+        await_condition("all clients write", SOON, async || {
+            self.read_logs()?;
+            self.writes
+                .iter()
+                .try_for_each(|it| it.ensure_clients_wrote(members, since))
+        })
+        .await?;
+        Ok(())
+    }
+
+    /// Compares the acknowledged writes with the stored writes, and with the loss that Hanse reports for the member `lost`.
+    async fn judge(
+        &mut self,
+        event: &'static str,
+        members: &[&str],
+        lost: Option<&str>,
+    ) -> Result<()> {
+        self.await_clients(members).await?;
+        let home = self.fleet.machine(HOME)?;
+        let outages: Vec<Value> =
+            serde_json::from_str(&home.shell("kubectl hanse outages -o json").await?)?;
+        let outage = outages.iter().rfind(|it| it["member"].as_str() == lost);
+        for writes in &mut self.writes {
+            let Store {
+                name,
+                kind,
+                address,
+            } = writes.store;
+            let mut losses = outage
+                .and_then(|it| it["data"].as_array())
+                .into_iter()
+                .flatten();
+            let reported = losses.find(|it| it["workload"] == format!("amber/shop/{name}"));
+            let after_ms = reported.and_then(|it| it["afterMs"].as_u64());
+            ensure!(after_ms.is_some() == lost.is_some(), "{name}: {outages:?}");
+            let list = format!("kubectl exec -n shop {HOME}-{name} -- /pod list {kind} {address}");
+            let stored = await_condition("the writes are listed", SOON, async || {
+                home.shell(&list).await
+            })
+            .await?;
+            let outcome = writes
+                .judge(&stored, after_ms)
+                .with_context(|| format!("{name}, {event}"))?;
+            writeln!(io::stderr(), "{name}, {event}: {outcome:?}")?;
+            self.outcomes
+                .entry(name)
+                .or_default()
+                .insert(event, outcome);
+        }
+        Ok(())
+    }
+}

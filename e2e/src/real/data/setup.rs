@@ -1,0 +1,105 @@
+//! Three clusters with gateways, `CloudNativePG`, the grants of `docs/data.md`, and the two examples.
+
+use std::path::Path;
+
+use anyhow::{Result, bail};
+use futures::future::try_join_all;
+use serde_json::json;
+use tokio::process::Command;
+
+use super::{HOME, MEMBERS, ORDERS, Store, namespace_in};
+use crate::{
+    real::{self, Machine, POD_IMAGE, RealFleet, install},
+    testbed::Testbed,
+    workspace,
+};
+
+/// Each resync uses up the volumes of a copy.
+const VOLUMES: usize = 10;
+
+const RIGHTS: &str = r#"--set-json 'rbac.extraKinds=[{"apiGroups": ["postgresql.cnpg.io"], "resources": ["clusters"]}]'"#;
+
+pub(super) async fn start(stores: &[Store]) -> Result<RealFleet> {
+    if let Some(obstacle) = real::obstacle() {
+        bail!("not run: {obstacle}");
+    }
+    let has_database = stores.iter().any(|it| it.name == ORDERS.name);
+    let cnpg = workspace::target_dir().join("testbed/cnpg");
+    if has_database {
+        let mut build = Command::new(workspace::root().join("e2e/testbed/cnpg/build.sh"));
+        build
+            .arg(&cnpg)
+            .env("KUBECTL", Testbed::ready().await?.kubectl());
+        if !build.status().await?.success() {
+            bail!("failed to build CloudNativePG");
+        }
+    }
+    let fleet = RealFleet::start("data", &MEMBERS).await?;
+    if has_database {
+        try_join_all(fleet.machines.iter().map(|it| install_operator(it, &cnpg))).await?;
+    }
+    install::with_gateways_and(&fleet, RIGHTS).await?;
+    let kinds = [
+        json!({"kind": "PersistentVolumeClaim"}),
+        json!({"group": "apps", "kind": "StatefulSet"}),
+        json!({"group": "postgresql.cnpg.io", "kind": "Cluster"}),
+    ];
+    let grants =
+        json!(kinds.map(|it| json!({"op": "add", "path": "/spec/grants/0/kinds/-", "value": it})));
+    for machine in &fleet.machines {
+        machine.add_volumes(VOLUMES).await?;
+        machine
+            .shell(&format!(
+                "kubectl patch hostingpolicy guests --type=json -p '{grants}'"
+            ))
+            .await?;
+    }
+    for store in stores {
+        fleet.machine(HOME)?.apply(&example(*store)).await?;
+    }
+    Ok(fleet)
+}
+
+async fn install_operator(machine: &Machine, directory: &Path) -> Result<()> {
+    let directory = directory.display();
+    for image in ["operator", "postgresql"] {
+        let archive = format!("{directory}/{image}.tar");
+        machine
+            .on_node(&["ctr", "--namespace=k8s.io", "images", "import", &archive])
+            .await?;
+    }
+    machine
+        .shell(&format!(
+            "kubectl apply --server-side -f '{directory}/operator.yaml'"
+        ))
+        .await
+        .map(drop)
+}
+
+/// The example with the images of these machines. The client knows no SCRAM.
+fn example(store: Store) -> String {
+    if store.name == ORDERS.name {
+        let image = "registry.example/postgresql:15\n        postgresql: {pg_hba: [host app app all trust]}";
+        include_str!("../../../../examples/data-postgresql.yaml")
+            .replace("ghcr.io/cloudnative-pg/postgresql:15", image)
+    } else {
+        include_str!("../../../../examples/data-volumes.yaml")
+            .replace("docker.io/rclone/rclone:1.71", POD_IMAGE)
+            .replace("[serve, webdav, /data, --addr=:8080]", "[files, /data]")
+    }
+}
+
+/// A pod beside the workloads that Hanse does not manage, so that it writes on in a cluster that is cut off or has just booted.
+pub(super) fn client(machine: &Machine, store: Store) -> String {
+    let container = json!({
+        "name": "client", "image": POD_IMAGE, "args": ["write", store.kind, store.address],
+        "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
+    });
+    let security = json!({"runAsNonRoot": true, "runAsUser": 65532, "seccompProfile": {"type": "RuntimeDefault"}});
+    json!({
+        "apiVersion": "v1", "kind": "Pod",
+        "metadata": {"name": format!("{}-{}", machine.name(), store.name), "namespace": namespace_in(machine)},
+        "spec": {"containers": [container], "securityContext": security, "automountServiceAccountToken": false},
+    })
+    .to_string()
+}

@@ -1,0 +1,143 @@
+// A file server, and a client that writes numbered files or rows.
+
+package main
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+const writeEvery = 50 * time.Millisecond
+const writeTimeout = 2 * time.Second
+
+// GET /NAME creates a file, and answers with the server's start and the time in Unix milliseconds. GET / lists the files.
+func serveFiles(directory string) {
+	started := time.Now().UnixMilli()
+	log.Fatal(http.ListenAndServe(":8080", http.HandlerFunc(func(response http.ResponseWriter, request *http.Request) {
+		name := strings.TrimPrefix(request.URL.Path, "/")
+		if name == "" {
+			files, _ := os.ReadDir(directory)
+			for _, file := range files {
+				if content, _ := os.ReadFile(filepath.Join(directory, file.Name())); string(content) == file.Name() {
+					fmt.Fprint(response, file.Name(), " ")
+				}
+			}
+		} else if err := os.WriteFile(filepath.Join(directory, filepath.Base(name)), []byte(name), 0o640); err != nil {
+			http.Error(response, err.Error(), http.StatusInternalServerError)
+		} else {
+			fmt.Fprint(response, started, " ", time.Now().UnixMilli())
+		}
+	})))
+}
+
+// A store takes writes. An empty id lists the ids of all writes instead.
+type store func(id string) (string, error)
+
+func open(kind, address string) store {
+	if kind == "rows" {
+		return (&database{address: address}).request
+	}
+	client := &http.Client{Timeout: writeTimeout}
+	return func(id string) (string, error) {
+		reply := answer(client, "http://"+address+"/"+id)
+		if body, isOK := strings.CutPrefix(reply, "200 "); isOK {
+			return body, nil
+		}
+		return "", fmt.Errorf("%s", reply)
+	}
+}
+
+// Prints each acknowledged write with the server's reply and the time.
+func write(to store) {
+	prefix := fmt.Sprint(os.Getenv("HOSTNAME"), "-", time.Now().UnixMilli(), "-")
+	lastError := ""
+	for number := 0; ; number++ {
+		id := fmt.Sprint(prefix, number)
+		if reply, err := to(id); err == nil {
+			fmt.Println("acknowledged", id, reply, time.Now().UnixMilli())
+		} else if err.Error() != lastError {
+			lastError = err.Error()
+			log.Print(err)
+		}
+		time.Sleep(writeEvery)
+	}
+}
+
+func list(from store) {
+	ids, err := from("")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(ids)
+}
+
+// A connection to PostgreSQL as a trusted user, with the simple query protocol.
+type database struct {
+	address    string
+	connection net.Conn
+	messages   *bufio.Reader
+}
+
+func (db *database) request(id string) (string, error) {
+	query := "SELECT string_agg(id, ' ') FROM writes"
+	if id != "" {
+		query = "CREATE TABLE IF NOT EXISTS writes (id text); INSERT INTO writes VALUES ('" + id + "') RETURNING " +
+			"floor(extract(epoch FROM pg_postmaster_start_time()) * 1000) || ' ' || floor(extract(epoch FROM clock_timestamp()) * 1000)"
+	}
+	value, err := db.query(query)
+	if err != nil && db.connection != nil {
+		db.connection.Close()
+		db.connection = nil
+	}
+	return value, err
+}
+
+func (db *database) query(query string) (string, error) {
+	if db.connection == nil {
+		connection, err := net.DialTimeout("tcp", db.address, writeTimeout)
+		if err != nil {
+			return "", err
+		}
+		db.connection, db.messages = connection, bufio.NewReader(connection)
+		if _, err := db.exchange("", "\x00\x03\x00\x00user\x00app\x00database\x00app\x00\x00"); err != nil {
+			return "", err
+		}
+	}
+	return db.exchange("Q", query+"\x00")
+}
+
+// Sends a message, and returns the first column of the last row once the server is ready again.
+func (db *database) exchange(kind, body string) (value string, err error) {
+	db.connection.SetDeadline(time.Now().Add(writeTimeout))
+	message := append(binary.BigEndian.AppendUint32([]byte(kind), uint32(4+len(body))), body...)
+	if _, err := db.connection.Write(message); err != nil {
+		return "", err
+	}
+	for {
+		var header [5]byte
+		if _, err := io.ReadFull(db.messages, header[:]); err != nil {
+			return "", err
+		}
+		payload := make([]byte, min(binary.BigEndian.Uint32(header[1:])-4, 1<<26))
+		if _, err := io.ReadFull(db.messages, payload); err != nil {
+			return "", err
+		}
+		switch header[0] {
+		case 'D':
+			value = string(payload[6:])
+		case 'E':
+			return "", fmt.Errorf("%q", payload)
+		case 'Z':
+			return value, nil
+		}
+	}
+}
