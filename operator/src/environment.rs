@@ -45,6 +45,18 @@ pub struct Environment {
     pub build: Build,
     /// The cluster's API server; without it the operator votes and can lead, but hosts and observes nothing.
     pub kubernetes: Option<kube::Client>,
+    /// The way to the pods of workloads and gateways.
+    pub pods: PodAccess,
+}
+
+/// The way to the pods of workloads and gateways.
+#[derive(Clone, Default)]
+pub enum PodAccess {
+    /// This machine's sockets.
+    #[default]
+    Sockets,
+    /// A simulator answers each URL of a workload's pod, or does not. Gateways are not probed.
+    Simulated(Arc<dyn Fn(&str) -> Option<String> + Send + Sync>),
 }
 
 impl Environment {
@@ -59,6 +71,7 @@ impl Environment {
             entropy: Entropy(Arc::new(rand::random)),
             build: Build::default(),
             kubernetes,
+            pods: PodAccess::Sockets,
         }
     }
 }

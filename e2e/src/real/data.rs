@@ -117,7 +117,7 @@ impl Drill {
         self.shell("bergen", block).await?;
         self.await_copies("bergen", &[HOME, "riga"], "Behind")
             .await?;
-        self.await_message("Protected", "").await?;
+        self.await_message("Protected", "riga").await?;
         self.fleet.power_off("bergen").await?;
         self.await_message("Placed", "kubectl hanse accept-loss")
             .await?;

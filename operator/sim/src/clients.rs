@@ -139,13 +139,17 @@ fn manifest(name: &str, random: &Seeded) -> Value {
 /// can be placed.
 pub async fn run_kubectl(member: &SimulatedMember) {
     let kubectl = Kubectl::new(member);
+    let has_data = member.scene.with(|seen| seen.volumes.is_some());
     let policies: Api<HostingPolicy> = Api::all(kubectl.client.clone());
-    insist(
-        async || match policies.create(&PostParams::default(), &anyone()).await {
+    insist(async || {
+        match policies
+            .create(&PostParams::default(), &anyone(has_data))
+            .await
+        {
             Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => Ok(()),
             written => written.map(drop),
-        },
-    )
+        }
+    })
     .await;
     let random = &member.orders;
     let longest = if member.is_quiet { 120_000 } else { 10_000 };
@@ -319,17 +323,24 @@ pub(crate) async fn insist(request: impl AsyncFn() -> kube::Result<()>) {
     }
 }
 
-/// Lets everyone run Deployments.
-fn anyone() -> HostingPolicy {
-    let deployment = GrantedKind {
-        group: "apps".to_owned(),
-        kind: "Deployment".to_owned(),
-    };
+/// Lets everyone run Deployments, with volumes that are copied.
+fn anyone(has_data: bool) -> HostingPolicy {
+    let kinds = [
+        ("apps", "Deployment"),
+        ("", "PersistentVolumeClaim"),
+        ("", "Secret"),
+        ("", "Service"),
+    ];
+    let kinds = kinds.map(|(group, kind)| GrantedKind {
+        group: group.to_owned(),
+        kind: kind.to_owned(),
+    });
     let grant = Grant {
         name: "anyone".to_owned(),
         owner: "*".to_owned(),
         namespaces: ["*".to_owned()].into(),
-        kinds: vec![deployment],
+        kinds: kinds.into(),
+        gateway: has_data,
         namespace: None,
         pod_security: PodSecurity::Privileged,
         quota: BTreeMap::new(),

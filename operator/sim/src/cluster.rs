@@ -10,7 +10,10 @@ use std::{
     time::Duration,
 };
 
-use hanse_core::id::{OwnerName, WorkloadKey};
+use hanse_core::{
+    data::DATA_LABEL,
+    id::{OwnerName, WorkloadKey},
+};
 use hanse_crds::names;
 use serde_json::{Value, json};
 use tracing::info;
@@ -21,6 +24,7 @@ use crate::{
         store::{Author, Deletion, Id, Store},
     },
     clients::GRACE_MS,
+    scene::elapsed,
     seeded::Seeded,
 };
 
@@ -80,6 +84,19 @@ impl Cluster {
     pub fn runs(&self) -> impl Iterator<Item = &WorkloadKey> {
         let running = self.pods.values().filter(|pods| pods.running > 0);
         running.filter_map(|pods| pods.workload.as_ref())
+    }
+
+    /// Whether pods of a Deployment run, those included that are to end.
+    #[must_use]
+    pub fn has_pods(&self, deployment: &Id) -> bool {
+        self.pods.get(deployment).is_some_and(|it| it.running > 0)
+    }
+
+    /// Acts on its objects as a controller does, unless its machines are off.
+    pub fn while_up(&self, act: impl FnOnce(&mut Store)) {
+        if self.idle_until <= elapsed() {
+            self.api.with(act);
+        }
     }
 
     /// How many pods run of each workload, those included that are to end.
@@ -185,7 +202,10 @@ impl Cluster {
     /// Does what a Deployment asks for, and writes its status.
     fn follow(&mut self, store: &mut Store, id: &Id, object: &Value, now: Duration) {
         let pods = self.pods.entry(id.clone()).or_default();
-        if pods.workload.is_none() {
+        // A mover runs in each follower, and is no replica.
+        if pods.workload.is_none()
+            && object["spec"]["selector"]["matchLabels"][DATA_LABEL].is_null()
+        {
             pods.workload = key_of(&object["metadata"]["annotations"][names::WORKLOAD_ANNOTATION]);
         }
         let ends = object["metadata"]["deletionTimestamp"].is_string();
@@ -306,7 +326,7 @@ fn end_namespaces(store: &mut Store) {
     }
 }
 
-fn author(status: bool) -> Author {
+pub(crate) fn author(status: bool) -> Author {
     Author {
         manager: "kube-controller-manager".to_owned(),
         status,

@@ -13,12 +13,14 @@
 //! - [`process`]: an operator's runtime and clock. [`network`], [`disk`], [`api`]: what it is given in place of a machine and a cluster.
 //! - [`member`], [`clients`], [`adversary`]: what runs on it. [`cluster`]: what acts on an API server beside an operator.
 //! - [`hostile`]: an owner that lies as a member, as a voter and as the leader.
+//! - [`data`]: workloads with volumes, and the checks of their writes.
 //! - [`scene`], [`history`], [`oracle`], [`rest`], [`keys`]: what is seen from outside, and whether it may be.
 
 pub mod adversary;
 pub mod api;
 pub mod clients;
 pub mod cluster;
+pub mod data;
 pub mod disk;
 pub mod faults;
 pub mod history;

@@ -31,6 +31,7 @@ use tracing_subscriber::{
 /// Simulates federations: real operators on simulated machines, disks and networks. A seed decides everything.
 #[derive(Parser)]
 #[command(name = "hanse-sim")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 struct Arguments {
     /// The seeds to run, for example 0..10000; the last is not run.
     #[arg(long, value_parser = seeds, default_value = "0..100", conflicts_with = "seed")]
@@ -44,6 +45,9 @@ struct Arguments {
     /// One owner lies as a member, a voter and the leader, until the others expel it.
     #[arg(long)]
     hostile: bool,
+    /// Workloads have volumes that their standbys copy.
+    #[arg(long, conflicts_with = "hostile")]
+    data: bool,
     /// Ends with the first that fails.
     #[arg(long)]
     first: bool,
@@ -92,6 +96,8 @@ fn main() -> ExitCode {
                     }
                     let run = if arguments.hostile {
                         simulation::run_hostile
+                    } else if arguments.data {
+                        simulation::run_with_data
                     } else {
                         simulation::run
                     };
@@ -131,6 +137,7 @@ struct Counted {
     hours: f64,
     asked: usize,
     faults: usize,
+    promotions: usize,
     /// The sum of their traces, which does not depend on the order in which they ended.
     trace: u64,
 }
@@ -148,6 +155,7 @@ impl Counted {
                 self.hours += report.simulated.as_secs_f64() / 3_600.0;
                 self.asked += report.asked;
                 self.faults += report.faults;
+                self.promotions += report.promotions;
                 self.trace = self.trace.wrapping_add(report.trace);
             }
         }
@@ -166,8 +174,12 @@ impl fmt::Display for Counted {
             hours,
             asked,
             faults,
+            promotions,
             trace,
         } = self;
+        if *promotions > 0 {
+            write!(f, "{promotions} promotions; ")?;
+        }
         write!(
             f,
             "{passed} passed, {failed} failed; {hours:.1} simulated hours, {faults} faults, {asked} commands of clients; trace {trace:016x}"

@@ -15,9 +15,10 @@ use hanse_core::{
     id::PrivateKey,
     jurisdiction::Groups,
     level::Level,
+    workload::FenceImage,
 };
 use hanse_operator::{
-    environment::{Build, Clock, Environment},
+    environment::{Build, Clock, Environment, PodAccess},
     invitation::Invitation,
     peer::{Credentials, Peer, Peers},
     replicate::ledger::Ledger,
@@ -32,6 +33,7 @@ use crate::{
     adversary,
     api::ApiServer,
     clients::{self, JURISDICTIONS},
+    data,
     disk::SimulatedDisk,
     hostile,
     network::{NetworkCard, PEER_PORT, SimulatedNetwork},
@@ -47,7 +49,7 @@ const EPOCH_SECONDS: i64 = 1_800_000_000;
 const VALID_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The owners, in turn.
-const OWNERS: [&str; 3] = ["acme", "beta", "gamma"];
+pub(crate) const OWNERS: [&str; 3] = ["acme", "beta", "gamma"];
 
 /// How many of a hundred members have two operators.
 const WITH_STANDBY: u64 = 40;
@@ -58,7 +60,7 @@ const RAISES_AFTER: Duration = Duration::from_secs(5);
 /// How often voters compare their replicas and sign what they hold.
 const COMPARES_EVERY: Duration = Duration::from_secs(5);
 
-fn wall_clock() -> Clock {
+pub(crate) fn wall_clock() -> Clock {
     Clock(Arc::new(|| {
         let now = Timestamp::from_second(EPOCH_SECONDS).unwrap_or_default();
         now.saturating_add(elapsed()).unwrap_or(now)
@@ -168,6 +170,7 @@ impl SimulatedMember {
                     clients::leave(self, &uplink),
                     clients::revoke(self),
                     clients::recover(self),
+                    Box::pin(data::run(self)),
                 );
             }
             std::future::pending().await
@@ -323,7 +326,7 @@ impl SimulatedMember {
     }
 
     fn environment(&self) -> Environment {
-        let clock = self.clock;
+        let (clock, scene, member) = (self.clock, self.scene.clone(), self.name.clone());
         Environment {
             network: Arc::new(SimulatedNetwork::of_process(
                 self.card.clone(),
@@ -335,10 +338,18 @@ impl SimulatedMember {
             entropy: self.keys.entropy(),
             build: self.build(),
             kubernetes: Some(self.api.client_of(&self.machine)),
+            pods: PodAccess::Simulated(Arc::new(move |url| {
+                scene.with(|seen| {
+                    seen.volumes
+                        .as_mut()?
+                        .answer(&member, url, wall_clock().now_ms())
+                })
+            })),
         }
     }
 
     fn settings(&self, entry: Entry) -> Settings {
+        let has_data = self.scene.with(|seen| seen.volumes.is_some());
         Settings {
             name: self.name.parse().expect("a name of a simulated member"),
             owner: self.owner.parse().expect("a name of a simulated owner"),
@@ -362,11 +373,17 @@ impl SimulatedMember {
             replaces_cluster: None,
             notify_url: None,
             memory: 0,
-            fence: None,
+            fence: has_data.then(|| FenceImage {
+                image: "hanse".to_owned(),
+                ask: "hanse:7444".to_owned(),
+            }),
             isolation: hanse_core::isolation::Isolation::default(),
             default_owners: None,
             dns: hanse_operator::settings::dns::DnsSettings::default(),
-            gateway: hanse_operator::settings::gateway::GatewaySettings::default(),
+            gateway: hanse_operator::settings::gateway::GatewaySettings {
+                name: has_data.then(|| data::GATEWAY.to_owned()),
+                address: has_data.then(|| format!("{}:7445", self.name)),
+            },
         }
     }
 }
@@ -397,7 +414,7 @@ pub fn members(seed: u64, random: &Seeded, scene: &Scene, files: &Path) -> Vec<S
             .collect()
     };
     // Where the founder is up to date, so is everybody: an older build could not vote.
-    let upgrades = random.chance(50) && !is_siege;
+    let upgrades = random.chance(50) && !is_siege && scene.with(|seen| seen.volumes.is_none());
     let member = |(at, name): (usize, &String)| {
         let seeded = |purpose: &str| Seeded::new(seed, &format!("{purpose} of {name}"));
         SimulatedMember {

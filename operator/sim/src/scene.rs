@@ -12,7 +12,7 @@ use hanse_operator::{invitation::Invitation, replicate::ledger::Ledger, uplink::
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::sleep};
 
-use crate::{cluster::Cluster, history::History};
+use crate::{cluster::Cluster, data::Volumes, history::History};
 
 /// How often what waits looks again.
 pub const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -69,6 +69,8 @@ pub struct Seen {
     pub heir: Option<String>,
     /// The state of a simulation with a hostile owner.
     pub siege: Option<Siege>,
+    /// The volumes of a simulation with data.
+    pub volumes: Option<Volumes>,
 }
 
 /// The state of a simulation with a hostile owner.

@@ -16,9 +16,10 @@ use turmoil::Sim;
 
 use crate::{
     cluster::Cluster,
+    data::{self, Volumes},
     faults::{self, Machines},
     keys,
-    member::{SimulatedMember, members},
+    member::{SimulatedMember, members, wall_clock},
     oracle::{Oracle, all_are_told_the_truth, one_acts, one_copy_each},
     process::Process,
     rest,
@@ -52,6 +53,8 @@ pub struct Report {
     pub accepted: usize,
     /// The faults that happened.
     pub faults: usize,
+    /// How often a workload with data wrote under a new epoch.
+    pub promotions: usize,
     /// A digest of everything that every replica was seen to do.
     pub trace: u64,
 }
@@ -83,21 +86,26 @@ pub fn running() -> Option<u64> {
 
 /// Runs the simulation of `seed`, with `mutation` switched on. Panics where an operator does.
 pub fn run(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
-    simulate(seed, mutation, None)
+    simulate(seed, mutation, Scene::default())
+}
+
+/// [`run`] with workloads that have `spec.data`. As with [`run_hostile`], the trace does not repeat.
+pub fn run_with_data(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
+    let scene = Scene::default();
+    scene.with(|seen| seen.volumes = Some(Volumes::default()));
+    simulate(seed, mutation, scene)
 }
 
 /// [`run`] with a hostile owner. age draws its own randomness, so the events repeat and the trace does not.
 pub fn run_hostile(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
-    let outcome = simulate(seed, mutation, Some(Siege::default()));
+    let scene = Scene::default();
+    scene.with(|seen| (seen.calm, seen.siege) = (true, Some(Siege::default())));
+    let outcome = simulate(seed, mutation, scene);
     mutation::set_liar(None);
     outcome
 }
 
-fn simulate(
-    seed: u64,
-    mutation: Option<Mutation>,
-    siege: Option<Siege>,
-) -> Result<Report, Failure> {
+fn simulate(seed: u64, mutation: Option<Mutation>, scene: Scene) -> Result<Report, Failure> {
     LazyLock::force(&CLOCK);
     mutation::switch_on(mutation);
     RUNNING.set(Some(seed));
@@ -106,7 +114,7 @@ fn simulate(
         at: Duration::ZERO,
         what: format!("no directory for the members' files: {error}"),
     })?;
-    let mut simulation = Simulation::new(seed, &files, siege);
+    let mut simulation = Simulation::new(seed, &files, scene);
     match simulation.run() {
         Ok(()) => Ok(simulation.report()),
         Err(what) => Err(Failure {
@@ -139,7 +147,7 @@ struct Simulation<'a> {
 }
 
 impl Simulation<'_> {
-    fn new(seed: u64, files: &TempDir, siege: Option<Siege>) -> Self {
+    fn new(seed: u64, files: &TempDir, scene: Scene) -> Self {
         let random = Seeded::new(seed, "federation");
         seed_engines_of_this_thread(random.between(0, u64::MAX));
         // The Kubernetes client draws the jitter of its backoff from it.
@@ -154,12 +162,13 @@ impl Simulation<'_> {
             .max_message_latency(Duration::from_millis(slowest))
             .tcp_capacity(4_096)
             .build();
-        let scene = Scene::default();
-        scene.with(|seen| (seen.calm, seen.siege) = (siege.is_some(), siege));
         set_elapsed(Duration::ZERO);
         let (mut operators, mut machines) = (BTreeMap::new(), Vec::new());
         for member in members(seed, &random, &scene, files.path()) {
             let cluster = Cluster::new(member.api.clone(), member.delays.clone());
+            if scene.with(|seen| seen.volumes.is_some()) {
+                member.api.with(data::install_gateway);
+            }
             scene.with(|seen| seen.clusters.insert(member.name.clone(), cluster));
             let both = [Some(member.clone()), member.standby(seed, files.path())];
             let both: Vec<_> = both.into_iter().flatten().collect();
@@ -192,6 +201,9 @@ impl Simulation<'_> {
         if self.scene.with(|seen| seen.siege.is_some()) {
             return self.withstand();
         }
+        if self.scene.with(|seen| seen.volumes.is_some()) {
+            return self.keep_data();
+        }
         // Some federations have to grow while things fail.
         let grown = self.faults.chance(70);
         if grown {
@@ -207,15 +219,7 @@ impl Simulation<'_> {
             // Not both: with fewer voters the lost replica may be that of the majority.
             planned.push(faults::farewell(&self.owners, &self.members, from, end));
         }
-        planned.sort();
-        for (at, fault) in planned {
-            while self.sim.elapsed() < at {
-                self.step()?;
-            }
-            self.happen(&fault);
-        }
-        self.scene.with(|seen| seen.calm = true);
-        self.until(RESTS_WITHIN, "at rest", rest::not_at_rest)?;
+        self.endure(planned)?;
         if self.owners.chance(25) {
             self.lose_most_voters()?;
         }
@@ -225,6 +229,32 @@ impl Simulation<'_> {
         }
         keys::check(&self.scene, &self.operators)?;
         rest::answers_hold(&self.scene)
+    }
+
+    /// No member leaves for good: only its owner could accept the loss of its data.
+    fn keep_data(&mut self) -> Result<(), String> {
+        self.until(GROWS_WITHIN, "grown", rest::not_grown)?;
+        let from = self.sim.elapsed();
+        self.endure(faults::plan(
+            &self.faults,
+            &self.members,
+            from,
+            from + Duration::from_mins(1),
+        ))?;
+        rest::answers_hold(&self.scene)
+    }
+
+    /// Lets the faults happen, and waits until the federation is at rest.
+    fn endure(&mut self, mut planned: Vec<(Duration, faults::Fault)>) -> Result<(), String> {
+        planned.sort();
+        for (at, fault) in planned {
+            while self.sim.elapsed() < at {
+                self.step()?;
+            }
+            self.happen(&fault);
+        }
+        self.scene.with(|seen| seen.calm = true);
+        self.until(RESTS_WITHIN, "at rest", rest::not_at_rest)
     }
 
     /// While nobody asks for anything and nothing fails, nothing is written, however often members are heard.
@@ -276,7 +306,10 @@ impl Simulation<'_> {
             processes.reverse();
         }
         processes.into_iter().for_each(Process::run);
-        self.oracle.look(self.scene.states())?;
+        let states = self.scene.states();
+        self.scene
+            .with(|seen| seen.volumes.as_mut().map(|it| it.read_bounds(&states)));
+        self.oracle.look(states)?;
         let oracle = &mut self.oracle;
         self.scene.with(|seen| {
             oracle.look_at_terms(seen, now)?;
@@ -284,6 +317,9 @@ impl Simulation<'_> {
             clusters.for_each(|cluster| cluster.step(now));
             one_copy_each(seen)?;
             one_acts(seen)?;
+            if let Some(volumes) = &mut seen.volumes {
+                volumes.step(&seen.clusters, wall_clock().now_ms())?;
+            }
             if seen.siege.is_some() {
                 return Ok(());
             }
@@ -322,6 +358,9 @@ impl Simulation<'_> {
             asked,
             accepted,
             faults: self.happened,
+            promotions: self
+                .scene
+                .with(|seen| seen.volumes.as_ref().map_or(0, Volumes::moves)),
             trace: trace.as_slice().get_u64(),
         }
     }

@@ -73,6 +73,19 @@ fn a_fault_in_the_code_is_found_within_a_thousand_seeds() {
 }
 
 #[test]
+fn data_has_one_primary_in_each_epoch_and_loses_only_reported_writes() {
+    let (passed, said) = simulate(&["--data", "--seeds", "0..2"]);
+    assert!(passed && said.contains(" promotions; "), "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run nightly` runs it"]
+fn data_is_kept_in_a_hundred_seeds() {
+    let (passed, said) = simulate(&["--data", "--seeds", "2..100"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
 fn a_hostile_owner_reads_and_deletes_nothing_and_is_expelled() {
     let (passed, said) = simulate(&["--hostile", "--seeds", "0..10"]);
     assert!(passed, "{said}");

@@ -15,7 +15,7 @@ use kube::{
 use tokio::sync::watch;
 
 use super::backlog::Backlog;
-use crate::environment::{Clock, Entropy};
+use crate::environment::{Clock, Entropy, PodAccess};
 
 /// What every module that talks to the local API server needs. Cheap to clone.
 #[derive(Clone)]
@@ -36,6 +36,8 @@ pub struct Cluster {
     pub clock: Clock,
     /// The source of secret bytes.
     pub entropy: Entropy,
+    /// The way to the pods of workloads and gateways.
+    pub(crate) pods: PodAccess,
     /// How many workloads wait to be applied or stopped here.
     pub(crate) backlog: Backlog,
     /// The workloads with a Service that the gateway does not reach from here, each with the cause.

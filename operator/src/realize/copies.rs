@@ -1,26 +1,17 @@
-//! Polls the pods that copy a workload's data here, and keeps the report about each copy.
+//! The state of the copies of data in this member, from the metrics of their pods.
 
-use std::{
-    collections::BTreeMap,
-    net::{IpAddr, SocketAddr},
-    time::Duration,
-};
+mod poll;
 
-use futures::{StreamExt as _, stream};
+use std::{collections::BTreeMap, net::IpAddr, time::Duration};
+
 use hanse_core::{
     data::{CopyReport, Probe, Role, Sample},
     id::{Epoch, WorkloadKey},
 };
-use kube::api::ListParams;
 use parking_lot::Mutex;
-use reqwest::redirect::Policy;
-use tokio::{
-    sync::Notify,
-    time::{Instant, sleep},
-};
-use tracing::warn;
+use tokio::{sync::Notify, time::Instant};
 
-use super::{host::Host, verify::Verified};
+use super::verify::Verified;
 
 /// Shorter than the time after which `PostgreSQL` forgets the last message of a lost primary.
 const POLL_EVERY: Duration = Duration::from_secs(2);
@@ -30,10 +21,6 @@ const POLL_IN_HANDOVER: Duration = Duration::from_millis(250);
 
 /// A copy that only got newer is reported this often: each report rewrites a status.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
-
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
-const MAX_METRICS_BYTES: usize = 4 << 20;
-const POLLS_AT_ONCE: usize = 32;
 
 /// Polls that fail in a row before the report says so: a pod may just be restarting.
 const FAILURES_TO_REPORT: u32 = 3;
@@ -47,7 +34,7 @@ pub(super) struct Copies {
 
 /// The pod to poll, and the rules for its answers.
 #[derive(Clone)]
-struct Target {
+pub(super) struct Target {
     epoch: Epoch,
     role: Role,
     probe: &'static Probe,
@@ -76,7 +63,8 @@ struct Polled {
 }
 
 impl Target {
-    fn of(verified: &Verified<'_>) -> Option<Self> {
+    /// `None` unless this member follows, or has to confirm that its database is demoted.
+    pub(super) fn of(verified: &Verified<'_>) -> Option<Self> {
         let (spec, placement) = (verified.spec(), verified.placement());
         let (driver, role) = (spec.driver()?, placement.role?);
         let is_polled = match role {
@@ -199,9 +187,9 @@ impl Watched {
 
 impl Copies {
     /// Takes over the role of a placement that was just applied.
-    pub(super) fn learn(&self, key: &WorkloadKey, target: Option<CopyTarget>) {
+    pub(super) fn learn(&self, key: &WorkloadKey, target: Option<Target>) {
         let mut all = self.watched.lock();
-        let Some(CopyTarget(target)) = target else {
+        let Some(target) = target else {
             all.remove(key);
             return;
         };
@@ -231,129 +219,6 @@ impl Copies {
     pub(super) fn may_take_writes(&self, key: &WorkloadKey) -> bool {
         let all = self.watched.lock();
         all.get(key).is_some_and(|it| !it.refuses_writes)
-    }
-}
-
-/// The pod that a placement has to poll.
-pub(super) struct CopyTarget(Target);
-
-impl CopyTarget {
-    /// `None` unless this member follows, or has to confirm that its database is demoted.
-    pub(super) fn of(verified: &Verified<'_>) -> Option<Self> {
-        Target::of(verified).map(Self)
-    }
-}
-
-/// One poll.
-struct Poll {
-    key: WorkloadKey,
-    target: Target,
-    address: Option<IpAddr>,
-    wants_copy: bool,
-}
-
-impl Host {
-    /// Polls until it is dropped.
-    pub(super) async fn poll_copies(&self) {
-        self.copies.added.notified().await;
-        let builder = reqwest::Client::builder()
-            .redirect(Policy::none())
-            .no_proxy()
-            .pool_max_idle_per_host(0)
-            .timeout(ANSWER_WITHIN);
-        let http = match builder.tls_certs_only([]).build() {
-            Ok(http) => http,
-            Err(error) => return warn!(%error, "cannot poll the copies of data"),
-        };
-        loop {
-            stream::iter(self.due_polls())
-                .for_each_concurrent(POLLS_AT_ONCE, |poll| self.poll(&http, poll))
-                .await;
-            if self.copies.watched.lock().is_empty() {
-                self.copies.added.notified().await;
-            } else {
-                sleep(POLL_IN_HANDOVER / 2).await;
-            }
-        }
-    }
-
-    fn due_polls(&self) -> Vec<Poll> {
-        let all = self.copies.watched.lock();
-        let due = all.iter().filter(|(_, it)| it.due <= Instant::now());
-        due.map(|(key, it)| Poll {
-            key: key.clone(),
-            target: it.target.clone(),
-            address: it.address,
-            wants_copy: it.awaits_last_writes(),
-        })
-        .collect()
-    }
-
-    async fn poll(&self, http: &reqwest::Client, poll: Poll) {
-        let polled = Polled {
-            began: Instant::now(),
-            began_ms: self.cluster.clock.now_ms(),
-            answer: self.ask_pod(http, &poll).await,
-        };
-        let mut all = self.copies.watched.lock();
-        let watched = all
-            .get_mut(&poll.key)
-            .filter(|it| it.target.epoch == poll.target.epoch);
-        if watched.is_some_and(|it| it.note(polled)) {
-            self.agenda.mark(poll.key);
-        }
-    }
-
-    async fn ask_pod(
-        &self,
-        http: &reqwest::Client,
-        poll: &Poll,
-    ) -> Result<(IpAddr, Sample), String> {
-        let probe = poll.target.probe;
-        // The primary of a database may change within this cluster, and only that pod can tell whether writes have ended.
-        let address = match poll.address.filter(|_| poll.target.role != Role::Source) {
-            Some(address) => address,
-            None => self.pod_address(&poll.target).await?,
-        };
-        let pod = SocketAddr::new(address, probe.port);
-        let silent = |_| {
-            format!(
-                "its pod does not answer the operator at port {}",
-                probe.port
-            )
-        };
-        if let Some(path) = probe.copy_now.filter(|_| poll.wants_copy) {
-            http.post(format!("http://{pod}{path}"))
-                .send()
-                .await
-                .map_err(silent)?;
-        }
-        let answer = http.get(format!("http://{pod}/metrics")).send().await;
-        let mut answer = answer
-            .and_then(reqwest::Response::error_for_status)
-            .map_err(silent)?;
-        let mut metrics = Vec::new();
-        while let Some(chunk) = answer.chunk().await.map_err(silent)? {
-            metrics.extend(chunk);
-            if metrics.len() > MAX_METRICS_BYTES {
-                return Err("the metrics of its pod exceed 4 MiB".to_owned());
-            }
-        }
-        Ok((address, probe.read(&String::from_utf8_lossy(&metrics))))
-    }
-
-    async fn pod_address(&self, target: &Target) -> Result<IpAddr, String> {
-        let which = ListParams::default()
-            .labels(&target.selector)
-            .fields("status.phase=Running");
-        let pods = self.objects.pods(&target.namespace, &which).await;
-        let pods = pods.map_err(|error| format!("its pods cannot be listed: {error}"))?;
-        pods.iter()
-            .filter(|pod| {
-                pod["metadata"]["deletionTimestamp"].is_null() && pod["spec"]["hostNetwork"] != true
-            })
-            .find_map(|pod| pod["status"]["podIP"].as_str()?.parse().ok())
-            .ok_or_else(|| format!("no pod with the labels {} runs", target.selector))
     }
 }
 

@@ -27,7 +27,7 @@ use self::limits::Unadmitted;
 use super::{
     apply::Applied,
     build::{Built, build},
-    copies::CopyTarget,
+    copies,
     exposure::RESOLVE_EVERY,
     findings::Findings,
     host::Host,
@@ -173,7 +173,7 @@ impl Host {
         self.learn_rules(&verified);
         self.exposures.learn(&verified);
         let addresses = stale_addresses(&verified);
-        let copy_target = CopyTarget::of(&verified);
+        let copy_target = copies::Target::of(&verified);
         let findings = self.apply_and_note(key, build(verified)).await;
         self.copies.learn(key, copy_target);
         let resolves = self.exposures.resolve(key, &self.live).await;

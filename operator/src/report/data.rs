@@ -4,13 +4,16 @@ use hanse_core::{
     id::MemberName,
     slice::{HostStanding, OwnedWorkload, Slice, Unprotected},
 };
-use hanse_crds::{CopyState, CopyStatus, DataStatus, condition::PROTECTED};
+use hanse_crds::{CopyState, CopyStatus, DataStatus, Exclusion, condition::PROTECTED};
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
 use super::{conditions::Finding, number::count};
 
 /// The bound of the CRD.
 const MAX_COPIES: usize = 32;
+
+/// The excluded members in one message; more are in `status.excluded`.
+const NAMED_EXCLUSIONS: usize = 3;
 
 /// `None` without `spec.data`, and before the first placement.
 pub(super) fn status(slice: &Slice, owned: &OwnedWorkload, now: &Time) -> Option<DataStatus> {
@@ -59,7 +62,7 @@ fn copy(name: &MemberName, host: &HostStanding, is_diverged: bool, now: &Time) -
 }
 
 /// Whether a failover would keep the data; `None` for a workload without data.
-pub(super) fn protection(owned: &OwnedWorkload) -> Option<Finding> {
+pub(super) fn protection(owned: &OwnedWorkload, excluded: &[Exclusion]) -> Option<Finding> {
     let Some(rules) = &owned.spec.data else {
         let message = "its claims have no copy, so it starts with empty volumes in another member: set `spec.data`, or let the application replicate";
         let has_claims = owned.spec.has_claims();
@@ -75,7 +78,7 @@ pub(super) fn protection(owned: &OwnedWorkload) -> Option<Finding> {
             );
             return Some(Finding::new(PROTECTED, true, "CopyCurrent", message));
         }
-        Err(Unprotected::NoFollower) => ("NoFollower", why_no_follower(owned)),
+        Err(Unprotected::NoFollower) => ("NoFollower", why_no_follower(owned, excluded)),
         Err(Unprotected::Failing(member, cause)) => ("CopyFailing", format!("{member}: {cause}")),
         Err(Unprotected::FirstCopy(member)) => {
             let report = owned.hosts.get(&member).and_then(|it| it.report.as_ref());
@@ -93,10 +96,14 @@ pub(super) fn protection(owned: &OwnedWorkload) -> Option<Finding> {
     Some(Finding::new(PROTECTED, false, reason, message))
 }
 
-fn why_no_follower(owned: &OwnedWorkload) -> String {
-    let mut diverged = owned.lineage.iter().flat_map(|it| &it.diverged);
-    match diverged.next() {
-        Some(member) => format!("no member follows: `kubectl hanse resync WORKLOAD {member}` makes the former primary a follower"),
-        None => "no member follows yet: the primary must be ready, and it and another possible host need gateways with an address and a grant; `status.excluded` lists members that lack the kinds or the grants".to_owned(),
+fn why_no_follower(owned: &OwnedWorkload, excluded: &[Exclusion]) -> String {
+    if let Some(member) = owned.lineage.as_ref().and_then(|it| it.diverged.first()) {
+        return format!(
+            "no member follows: `kubectl hanse resync WORKLOAD {member}` makes the former primary a follower"
+        );
     }
+    let needs = "no member follows: the primary must be ready, and it and another possible host need a gateway with an address and a grant";
+    let causes = excluded.iter().take(NAMED_EXCLUSIONS);
+    let causes = causes.flat_map(|it| ["; ", &it.member, ": ", &it.message]);
+    [needs].into_iter().chain(causes).collect()
 }

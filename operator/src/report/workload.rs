@@ -344,7 +344,7 @@ fn findings(
         desired: status.desired,
         ready: status.ready,
     });
-    findings.extend(data::protection(owned));
+    findings.extend(data::protection(owned, &status.excluded));
     findings
 }
 

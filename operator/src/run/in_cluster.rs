@@ -93,6 +93,7 @@ fn local_cluster(settings: &Settings, environment: &Environment, client: kube::C
         isolation: settings.isolation.clone(),
         clock: environment.clock.clone(),
         entropy: environment.entropy.clone(),
+        pods: environment.pods.clone(),
         backlog: Backlog::default(),
         unreachable: watch::Sender::default(),
     }

@@ -13,6 +13,7 @@ use tracing::warn;
 use super::watches::Watches;
 use crate::{
     cluster::Cluster,
+    environment::PodAccess,
     peer::tunnel::{Identity, Request, gateway_seeds},
     replicate::witness::OwnMember as _,
     uplink::Uplink,
@@ -22,8 +23,11 @@ const PROBE_EVERY: Duration = Duration::from_secs(5);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const PROBES_AT_ONCE: usize = 16;
 
-/// Never ends. A fault counts when two probes in a row find it, because a new host learns its callers a moment later.
+/// Ends only in a simulator. A fault counts when two probes in a row find it, because a new host learns its callers a moment later.
 pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, watches: &Watches) {
+    if matches!(cluster.pods, PodAccess::Simulated(_)) {
+        return;
+    }
     let mut last = BTreeMap::new();
     loop {
         sleep(PROBE_EVERY).await;

@@ -58,10 +58,12 @@ impl OwnedWorkload {
         })
     }
 
-    /// The followers with a current copy, or else the objection to the first follower.
+    /// The followers with a current copy, or else the objection to the first follower that could take over.
     pub fn protection(&self) -> Result<Vec<&MemberName>, Unprotected> {
         let (mut current, mut first_objection) = (Vec::new(), None);
-        for (name, host) in self.followers() {
+        let mut followers: Vec<_> = self.followers().collect();
+        followers.sort_by_key(|(_, host)| !(host.lease_held && host.host.is_well()));
+        for (name, host) in followers {
             match host.objection(name) {
                 None => current.push(name),
                 objection => first_objection = first_objection.or(objection),

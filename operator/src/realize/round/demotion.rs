@@ -23,9 +23,13 @@ impl Host {
             return Ok(false);
         };
         for (id, entry, _) in inventory.to_stop() {
-            if let Some(object) = self.objects.get(id, &entry.version).await?
-                && ends(&self.objects, id, entry, &object).await?.is_some()
-            {
+            let Some(object) = self.objects.get(id, &entry.version).await? else {
+                continue;
+            };
+            // A controller that has not seen the stop may be about to create a pod.
+            let observed = object.data["status"]["observedGeneration"].as_i64();
+            let is_unseen = observed.is_some() && observed < object.metadata.generation;
+            if ends(&self.objects, id, entry, &object).await?.is_some() || is_unseen {
                 return Ok(true);
             }
         }
