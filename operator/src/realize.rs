@@ -47,6 +47,7 @@ mod claims;
 mod confine;
 mod contest;
 mod copies;
+mod copy_polls;
 mod count;
 mod exposure;
 mod fences;

@@ -1,7 +1,5 @@
 //! The state of the copies of data in this member, from the metrics of their pods.
 
-mod poll;
-
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use hanse_core::{
@@ -17,7 +15,7 @@ use super::verify::Verified;
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// During a handover, in which the application takes no writes.
-const POLL_IN_HANDOVER: Duration = Duration::from_millis(250);
+pub(super) const POLL_IN_HANDOVER: Duration = Duration::from_millis(250);
 
 /// A copy that only got newer is reported this often: each report rewrites a status.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
@@ -28,27 +26,27 @@ const FAILURES_TO_REPORT: u32 = 3;
 /// The sources and followers in this member.
 #[derive(Default)]
 pub(super) struct Copies {
-    watched: Mutex<BTreeMap<WorkloadKey, Watched>>,
-    added: Notify,
+    pub(super) watched: Mutex<BTreeMap<WorkloadKey, Watched>>,
+    pub(super) added: Notify,
 }
 
 /// The pod to poll, and the rules for its answers.
 #[derive(Clone)]
 pub(super) struct Target {
-    epoch: Epoch,
-    role: Role,
-    probe: &'static Probe,
-    namespace: String,
-    selector: String,
+    pub(super) epoch: Epoch,
+    pub(super) role: Role,
+    pub(super) probe: &'static Probe,
+    pub(super) namespace: String,
+    pub(super) selector: String,
     max_loss: Duration,
 }
 
-struct Watched {
-    target: Target,
+pub(super) struct Watched {
+    pub(super) target: Target,
     /// When it got its role. A copy that is newer than a handover has all writes.
     since: Instant,
-    address: Option<IpAddr>,
-    due: Instant,
+    pub(super) address: Option<IpAddr>,
+    pub(super) due: Instant,
     failures: u32,
     refuses_writes: bool,
     copy: CopyReport,
@@ -56,10 +54,10 @@ struct Watched {
 }
 
 /// An answer of a pod, with the start of the poll on both clocks.
-struct Polled {
-    began: Instant,
-    began_ms: u64,
-    answer: Result<(IpAddr, Sample), String>,
+pub(super) struct Polled {
+    pub(super) began: Instant,
+    pub(super) began_ms: u64,
+    pub(super) answer: Result<(IpAddr, Sample), String>,
 }
 
 impl Target {
@@ -110,13 +108,13 @@ impl Watched {
         }
     }
 
-    fn awaits_last_writes(&self) -> bool {
+    pub(super) fn awaits_last_writes(&self) -> bool {
         let handover = self.target.handover();
         handover.is_some() && self.copy.complete_for != handover
     }
 
     /// Returns whether the workload needs a round.
-    fn note(&mut self, polled: Polled) -> bool {
+    pub(super) fn note(&mut self, polled: Polled) -> bool {
         let refused_writes = self.refuses_writes;
         match polled.answer {
             Ok((address, sample)) => {

@@ -127,8 +127,8 @@ async fn kinds_are_discovered_in_both_forms() {
         kinds.sort();
         assert_eq!(
             kinds.join(" "),
-            "ConfigMap CustomResourceDefinition Deployment Event FederatedWorkload Federation HostingPolicy Lease LimitRange Member \
-             Namespace NetworkPolicy Node PersistentVolumeClaim Pod ResourceQuota Secret"
+            "ConfigMap CustomResourceDefinition Deployment EndpointSlice Event FederatedWorkload Federation HostingPolicy Lease \
+             LimitRange Member Namespace NetworkPolicy Node PersistentVolumeClaim Pod ResourceQuota Secret Service"
         );
     }
 }

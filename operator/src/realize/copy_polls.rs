@@ -15,8 +15,11 @@ use reqwest::{Method, redirect::Policy};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::{POLL_IN_HANDOVER, Polled, Target};
-use crate::{environment::PodAccess, realize::host::Host};
+use super::{
+    copies::{POLL_IN_HANDOVER, Polled, Target},
+    host::Host,
+};
+use crate::environment::PodAccess;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 const MAX_METRICS_BYTES: usize = 4 << 20;
@@ -32,7 +35,7 @@ struct Poll {
 
 impl Host {
     /// Polls until it is dropped.
-    pub(in crate::realize) async fn poll_copies(&self) {
+    pub(super) async fn poll_copies(&self) {
         self.copies.added.notified().await;
         // reqwest requires a provider of cryptography even for plain HTTP.
         let _ = rustls::crypto::ring::default_provider().install_default();
