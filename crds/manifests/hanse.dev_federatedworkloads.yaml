@@ -1131,7 +1131,7 @@ spec:
                     - member
                     x-kubernetes-list-type: map
                   epoch:
-                    description: The epoch at which that member became the primary.
+                    description: The epoch at which that member became the primary, or at which its lease last ended or began, whichever is later.
                     format: int64
                     maximum: 9007199254740991
                     minimum: 0
