@@ -12,7 +12,7 @@ use crate::{
     command::SignedCommand,
     id::{Digest, MemberName, WorkloadKey},
     schedule::{
-        Change, Drain, Explanation, Hearsay, Shortage, Simulation, drain, explain, simulate,
+        Change, Drain, Explanation, Shortage, Simulation, SoftState, drain, explain, simulate,
     },
     state::{CircleRef, Decision, KeyShare, Outage, Readers, State},
     statement::Statement,
@@ -150,7 +150,7 @@ pub enum Reply {
 #[must_use]
 pub fn reply(
     state: &State,
-    hearsay: Hearsay<'_>,
+    soft: SoftState<'_>,
     shortages: &OrdMap<WorkloadKey, Arc<Shortage>>,
     asker: &MemberName,
     question: &Question,
@@ -162,7 +162,7 @@ pub fn reply(
         return Reply::Answer(stranger());
     };
     let answer = match question {
-        Question::Try { proof } => match trial::parts(state, hearsay, asker, proof) {
+        Question::Try { proof } => match trial::parts(state, soft, asker, proof) {
             Ok(parts) => return Reply::Ask(parts),
             Err(reason) => refused(reason),
         },
@@ -179,7 +179,7 @@ pub fn reply(
             }
         }
         Question::History { workload } => refused(no_such(workload)),
-        Question::Explain { workload } => match explain(state, hearsay, workload) {
+        Question::Explain { workload } => match explain(state, soft, workload) {
             Some(explanation) => Answer::Explained {
                 explanation: explanation.with_shortage(shortage(workload)).into(),
             },
@@ -189,7 +189,7 @@ pub fn reply(
             outages: state.outages_for(owner),
         },
         Question::Drain => {
-            drain(state, hearsay, asker).map_or_else(stranger, |drain| Answer::Drained { drain })
+            drain(state, soft, asker).map_or_else(stranger, |drain| Answer::Drained { drain })
         }
         Question::Vouch { member } => Answer::Vouched {
             vouchers: state.vouchers_for(member),
@@ -198,7 +198,7 @@ pub fn reply(
             "at most {MAX_CHANGES} changes at once, not {}",
             changes.len()
         )),
-        Question::Simulate { changes } => match simulate(state, hearsay, (asker, owner), changes) {
+        Question::Simulate { changes } => match simulate(state, soft, (asker, owner), changes) {
             Ok(simulation) => {
                 let simulation = Box::new(simulation);
                 Answer::Simulated { simulation }
@@ -227,8 +227,8 @@ mod tests {
         state.members.insert("acme-1".parse().unwrap(), member);
         let asker = asker.parse().unwrap();
         let (observations, capacities) = (Observations::default(), Capacities::new());
-        let hearsay = Hearsay::of_all_heard(&observations, &capacities);
-        match reply(&state, hearsay, &OrdMap::new(), &asker, question) {
+        let soft = SoftState::of_all_heard(&observations, &capacities);
+        match reply(&state, soft, &OrdMap::new(), &asker, question) {
             Reply::Answer(Answer::Refused { reason }) => reason,
             other => panic!("{other:?}"),
         }

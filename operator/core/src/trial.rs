@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 use crate::{
     command::{Command, SignedCommand},
     id::{MemberName, WorkloadKey},
-    schedule::{Hearsay, suppose_put},
+    schedule::{SoftState, suppose_put},
     slice::{AssignedPlacement, placement_of},
     state::State,
     workload::{REFERENCE_ANNOTATION, SEAL_ANNOTATION},
@@ -98,7 +98,7 @@ pub fn alike(tried: BTreeMap<MemberName, Tried>) -> Vec<Alike> {
 /// would not any more. The error says why nobody can try it.
 pub fn parts(
     state: &State,
-    hearsay: Hearsay<'_>,
+    soft: SoftState<'_>,
     asker: &MemberName,
     proof: &SignedCommand,
 ) -> Result<BTreeMap<MemberName, Option<Trial>>, String> {
@@ -114,7 +114,7 @@ pub fn parts(
             "'{key}' is of another owner: ask in one of its clusters"
         ));
     }
-    let after = suppose_put(state, hearsay, asker, &key, &spec);
+    let after = suppose_put(state, soft, asker, &key, &spec);
     let (after, unplaced) = after.map_err(|error| error.to_string())?;
     let hosts = |state: &State| -> BTreeSet<MemberName> {
         let hosts = state.placements.of(&key).map(|(name, _)| name.clone());
@@ -223,10 +223,10 @@ mod tests {
             state.members.insert(name.parse().unwrap(), row);
         }
         let (observations, capacities) = (Observations::default(), Capacities::new());
-        let hearsay = Hearsay::of_all_heard(&observations, &capacities);
+        let soft = SoftState::of_all_heard(&observations, &capacities);
         let proof = SignedCommand::sign(&FEDERATION, &key(signer), 0, command);
         let asker = "acme-1".parse().unwrap();
-        match parts(&state, hearsay, &asker, &proof) {
+        match parts(&state, soft, &asker, &proof) {
             Ok(parts) => {
                 let parts = parts.into_iter().map(|(name, trial)| {
                     let placement = trial.unwrap().placement;

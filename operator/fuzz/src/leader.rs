@@ -7,7 +7,7 @@ use hanse_core::{
     command::Command,
     id::{MemberName, WorkloadKey},
     inquiry::{Question, reply},
-    schedule::{Hearsay, Observations},
+    schedule::{SoftState, Observations},
     slice::{Known, PlacementReport, Slice, SliceUpdate, Slices, Standing, TableDifference},
 };
 use serde::Deserialize;
@@ -82,14 +82,14 @@ impl Leader {
 
     fn answer(&self, asker: &MemberName, question: &Question) {
         let observations = Observations::default();
-        let hearsay = Hearsay {
+        let soft = SoftState {
             reports: Some(&self.standing.reports),
-            ..Hearsay::of_all_heard(&observations, &self.capacities)
+            ..SoftState::of_all_heard(&observations, &self.capacities)
         };
         let shortages = &self.standing.shortages;
         drop(reply(
             &self.ledger.state,
-            hearsay,
+            soft,
             shortages,
             asker,
             question,
@@ -109,11 +109,11 @@ impl Leader {
 
     fn decide(&mut self) {
         let observations = Observations::default();
-        let hearsay = Hearsay {
+        let soft = SoftState {
             reports: Some(&self.standing.reports),
-            ..Hearsay::of_all_heard(&observations, &self.capacities)
+            ..SoftState::of_all_heard(&observations, &self.capacities)
         };
-        self.ledger.plan_with(hearsay);
+        self.ledger.plan_with(soft);
     }
 
     /// Every member has the slice that the leader believes it has.

@@ -10,7 +10,7 @@ use hanse_core::{
     id::{FederationId, NodeId, PrivateKey},
     invariants,
     level::Level,
-    schedule::{Hearsay, Observations, Planner},
+    schedule::{SoftState, Observations, Planner},
     state::{Entry, LogId, Outcome, State},
     timings::Timings,
 };
@@ -99,11 +99,11 @@ impl Ledger {
     /// Has the planner look at it, and the ledger decide what it says.
     pub fn plan(&mut self) {
         let (observations, capacities) = (Observations::default(), capacities(&self.state));
-        self.plan_with(Hearsay::of_all_heard(&observations, &capacities));
+        self.plan_with(SoftState::of_all_heard(&observations, &capacities));
     }
 
-    fn plan_with(&mut self, hearsay: Hearsay<'_>) {
-        let changes = self.planner.plan(&self.state, hearsay);
+    fn plan_with(&mut self, soft: SoftState<'_>) {
+        let changes = self.planner.plan(&self.state, soft);
         if !changes.is_empty() {
             let decided = self.state.assignment(changes);
             self.ask(1, &decided);

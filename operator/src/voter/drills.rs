@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use hanse_core::{
     capacity::Capacities,
     id::NodeId,
-    schedule::{Drill, Hearsay, Observations},
+    schedule::{Drill, Observations, SoftState},
 };
 use tokio::time::{Instant, sleep};
 
@@ -69,18 +69,18 @@ async fn drill_once(leader: &LeaderState, heard: &Heard) -> Duration {
         silent_voters,
         ..
     } = &heard.decided;
-    let hearsay = Hearsay {
+    let soft = SoftState {
         silent_voters,
-        ..Hearsay::of_all_heard(observations, &heard.capacities)
+        ..SoftState::of_all_heard(observations, &heard.capacities)
     };
     let (mut started, mut worked) = (Instant::now(), Duration::ZERO);
-    let mut drill = blocking(|| Drill::new(&state, hearsay));
+    let mut drill = blocking(|| Drill::new(&state, soft));
     loop {
         let took = started.elapsed();
         worked += took;
         sleep(took * REST).await;
         started = Instant::now();
-        if !blocking(|| drill.simulate_next(hearsay)) {
+        if !blocking(|| drill.simulate_next(soft)) {
             break;
         }
     }

@@ -7,7 +7,7 @@ use hanse_core::{
     id::{MemberName, NodeId},
     inquiry::{self, Answer, Reply},
     lease::Lessor,
-    schedule::{Hearsay, Observations},
+    schedule::{Observations, SoftState},
     slice::Standing,
 };
 use parking_lot::{Mutex, RwLock};
@@ -218,14 +218,14 @@ impl LeaderState {
     pub(super) fn reply(&self, asker: &MemberName, question: &[u8]) -> Reply {
         let (state, observations) = (self.ledger.state(), self.observations());
         let (capacities, standing) = (self.capacities(), self.standing());
-        let hearsay = Hearsay {
+        let soft = SoftState {
             reports: Some(&standing.reports),
             silent_voters: &standing.silent_voters,
             time: self.time(),
-            ..Hearsay::of_all_heard(&observations, &capacities)
+            ..SoftState::of_all_heard(&observations, &capacities)
         };
         match serde_json::from_slice(question) {
-            Ok(question) => inquiry::reply(&state, hearsay, &standing.shortages, asker, &question),
+            Ok(question) => inquiry::reply(&state, soft, &standing.shortages, asker, &question),
             Err(error) => Reply::Answer(Answer::Refused {
                 reason: format!("the leader cannot read the question: {error}"),
             }),

@@ -10,7 +10,7 @@ use hanse_core::{
     id::{Epoch, FederationId, MemberName},
     lease::Lessor,
     level::Level,
-    schedule::{Hearsay, Observer, Planner, Proposed, Seen},
+    schedule::{Observer, ObserverInput, Planner, Proposed, SoftState},
     slice::Slice,
     state::{Lease, Outcome, Rejection, State},
     suspicion::Suspects,
@@ -266,7 +266,7 @@ impl<'a> Term<'a> {
         let capacities = self.leader.state.capacities();
         let reports = &standing.reports;
         let time = self.leader.state.time();
-        let observations = self.observer.observe(Seen {
+        let observations = self.observer.observe(ObserverInput {
             now,
             time,
             state: &state,
@@ -277,7 +277,7 @@ impl<'a> Term<'a> {
         self.leader.state.set_observations(&observations);
         self.failovers.follow(now, &state, reports);
         self.note_costs(&state).await?;
-        let hearsay = Hearsay {
+        let soft = SoftState {
             observations: &observations,
             silent: &self.suspects.covered,
             unheard: &unheard,
@@ -287,7 +287,7 @@ impl<'a> Term<'a> {
             silent_voters: &standing.silent_voters,
             time,
         };
-        let plan = self.planner.plan(&state, hearsay);
+        let plan = self.planner.plan(&state, soft);
         let (diagnoses, findings) = (self.planner.diagnoses(), self.planner.findings());
         if standing.diagnoses != *diagnoses || standing.findings != *findings {
             self.leader.state.change_standing(|standing| {

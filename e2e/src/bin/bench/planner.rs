@@ -34,7 +34,7 @@ use hanse_core::{
     grant::{Grant, GrantedNamespaces, Grantee, GuestLimits, PodSecurity},
     id::{Epoch, FederationId, Generation, MemberName, PrivateKey, PublicKey, WorkloadKey},
     per_host::PerHost,
-    schedule::{Change, Hearsay, Observations, Planner, simulate},
+    schedule::{Change, Observations, Planner, SoftState, simulate},
     state::{Lease, Member, Placement, State, Workload},
     workload::{GroupKind, Mode, PlacementRules, WorkloadSpec},
 };
@@ -169,9 +169,9 @@ impl Fleet {
     /// Plans and takes the plan over. Returns how long the plan took, and how many rows it has.
     fn plan(&mut self) -> (Duration, usize) {
         let observations = Observations::default();
-        let hearsay = Hearsay::of_all_heard(&observations, &self.capacities);
+        let soft = SoftState::of_all_heard(&observations, &self.capacities);
         let begun = Instant::now();
-        let changes = self.planner.plan(&self.state, hearsay);
+        let changes = self.planner.plan(&self.state, soft);
         let took = begun.elapsed();
         let rows = changes.len();
         for row in changes {
@@ -273,8 +273,8 @@ impl Fleet {
         let begun = Instant::now();
         let asked = (&asker, &owner);
         let observations = Observations::default();
-        let hearsay = Hearsay::of_all_heard(&observations, &self.capacities);
-        let simulation = simulate(&self.state, hearsay, asked, &[lose])?;
+        let soft = SoftState::of_all_heard(&observations, &self.capacities);
+        let simulation = simulate(&self.state, soft, asked, &[lose])?;
         Ok((begun.elapsed(), simulation.workloads.len()))
     }
 

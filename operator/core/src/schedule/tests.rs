@@ -227,8 +227,8 @@ impl Federation {
         }
     }
 
-    fn hearsay(&self) -> Hearsay<'_> {
-        Hearsay {
+    fn soft(&self) -> SoftState<'_> {
+        SoftState {
             observations: &self.observations,
             silent: &self.silent,
             unheard: &self.unheard,
@@ -243,13 +243,13 @@ impl Federation {
     /// The plan of a planner that knows nothing yet.
     fn fresh(&self) -> (Vec<PlacementChange>, Planner) {
         let mut planner = Planner::default();
-        (planner.plan(&self.state, self.hearsay()), planner)
+        (planner.plan(&self.state, self.soft()), planner)
     }
 
     /// The plan of the planner that knows all states so far, which is the same.
     fn plan(&mut self) -> Vec<PlacementChange> {
         let mut planner = std::mem::take(&mut self.planner);
-        let changes = planner.plan(&self.state, self.hearsay());
+        let changes = planner.plan(&self.state, self.soft());
         self.planner = planner;
         let (expected, fresh) = self.fresh();
         assert_eq!(changes, expected);
@@ -265,7 +265,7 @@ impl Federation {
 
     /// The plan at this second of the leader's clock, in words, then applied; a host confirms at once what it has to remove.
     fn at(&mut self, second: u64) -> String {
-        self.observations = self.observer.observe(Seen {
+        self.observations = self.observer.observe(ObserverInput {
             time: TIME + i64::try_from(second).unwrap(),
             now: Duration::from_secs(second),
             state: &self.state,

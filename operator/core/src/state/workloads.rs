@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Completion, FailedTask, Keep, Rejection, State, Workload};
+use super::{Completion, FailedTask, Keep, Member, Rejection, State, Workload};
 use crate::{
     command::{Failure, PlacementChange, SignedCommand},
     health::bounded,
@@ -13,7 +13,9 @@ use crate::{
     level::Level,
     reason::Reason,
     shared,
-    workload::{ManifestId, Mode, Rebalance, RunOn, ScaleTarget, Sealed, Share, WorkloadSpec},
+    workload::{
+        ManifestId, Mode, Rebalance, RunOn, ScaleTarget, Sealed, Share, Weight, WorkloadSpec,
+    },
 };
 
 impl State {
@@ -260,6 +262,12 @@ impl State {
 }
 
 impl Workload {
+    /// The first rule of `placement.weights` that selects a member.
+    pub(crate) fn weight_rule(&self, name: &MemberName, member: &Member) -> Option<&Weight> {
+        let mut rules = self.spec.placement.weights.iter();
+        rules.find(|rule| rule.members.accepts(|key| member.label(name, key)))
+    }
+
     fn note_failure(&mut self, member: &MemberName, id: ManifestId, failure: &Failure) {
         let task = self.failed.entry(id).or_insert_with(|| FailedTask {
             failure: Failure {

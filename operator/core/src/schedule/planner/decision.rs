@@ -1,222 +1,286 @@
-//! What is decided about one workload, and what follows for those that are planned after it.
+//! Plans one workload, with preemption if it lacks room, and records the result for the workloads after it.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
-use super::{
-    super::{Diagnosis, case::Case, data, preemption::Offers, select, standby, surge::Budget},
-    Planner, keep,
-};
+use super::{Planner, set_membership};
 use crate::{
     command::PlacementChange,
     id::{MemberName, WorkloadKey},
-    state::Placement,
+    schedule::{
+        context::{WorkloadContext, findings, view::PlanView},
+        eligible::diagnosis::Diagnosis,
+        history::observations::WorkloadObservations,
+        moves::{
+            data,
+            desired::{self, DesiredShares},
+            modes,
+            preemption::Offers,
+            standby,
+            surge::SurgeBudget,
+        },
+        share::ranking,
+        soft_state::SoftState,
+    },
     workload::{Demands, Mode, Share},
 };
 
-/// What was decided about one workload.
-struct Decided {
+/// The plan for one workload.
+struct Decision {
     changes: Vec<PlacementChange>,
-    /// The pods that members get in addition to what they have.
-    placed: Vec<(MemberName, Demands)>,
-    /// How many replicas and tasks there are more than before, without those that run in addition or are only ready to take over.
+    /// The rows that preempt other workloads for it.
+    preemptions: Vec<PlacementChange>,
+    /// The pods that each member gains.
+    added_pods: Vec<(MemberName, Demands)>,
+    /// The net gain in replicas and tasks, without surges and standbys.
     gained: i64,
     diagnosis: Diagnosis,
-    /// Whether it may be decided otherwise when any member has more or less room, or is added or lost.
-    is_crowded: bool,
-    is_watchful: bool,
-    /// Whether replicas in addition were refused, because there would be too many.
+    /// Whether the plan may change with the free capacity of any member.
+    waits_for_room: bool,
+    /// Whether the plan may change when any member becomes a candidate or ceases to be one.
+    depends_on_members: bool,
+    /// Whether its surge exceeded the budget.
     is_over_budget: bool,
-    /// What is left for the others.
-    budget: Budget,
-}
-
-/// How many replicas and tasks a member gains that are to stay.
-fn gained(before: Option<&Arc<Placement>>, row: &PlacementChange) -> i64 {
-    let count = |share: &Share| -> i64 {
-        let counts = share.iter();
-        let counts = counts.filter(|(target, _)| target.has_replicas() || target.is_task());
-        counts.map(|(_, count)| i64::from(count)).sum()
-    };
-    let before = before.map_or(0, |row| count(&row.base()));
-    let share = row.share.as_ref().filter(|_| !row.prepared);
-    let after = share.map_or(0, |share| match &row.surge {
-        Some(surge) => count(&share.without(&surge.share)),
-        None => count(share),
-    });
-    after - before
+    /// The budget that is left for later workloads.
+    budget: SurgeBudget,
 }
 
 impl Planner {
-    /// Plans one workload. Where it has no room, others may make some: their rows come first.
+    /// The rows for one workload, after the rows that preempt other workloads for it. `None` if it was removed.
     pub(super) fn plan_workload(
         &mut self,
         key: &WorkloadKey,
-        budget: &mut Budget,
+        soft: &SoftState<'_>,
+        budget: &mut SurgeBudget,
     ) -> Option<Vec<PlacementChange>> {
-        let mut decided = self.decide(key, *budget)?;
-        let mut rows = Vec::new();
+        let mut decision = self.decide(key, soft, *budget)?;
         if self.preempted.contains(key) {
-            // What it has left is planned once the ledger has taken the rest away.
-            decided.changes.clear();
-            decided.placed.clear();
-        } else if decided.diagnosis.unplaced.is_some()
-            && let Some((better, others)) = self.preempt(key, &decided, *budget)
+            // The next plan handles it, once the ledger has accepted the preemption.
+            decision.changes.clear();
+            decision.added_pods.clear();
+        } else if decision.diagnosis.unplaced.is_some()
+            && let Some(better) = self.preempt(key, soft, &decision, *budget)
         {
-            decided = better;
-            rows = others;
+            decision = better;
         }
-        *budget = decided.budget;
-        self.note(key, &decided);
-        rows.extend(decided.changes);
-        Some(rows)
+        *budget = decision.budget;
+        self.record(key, &decision);
+        decision.preemptions.append(&mut decision.changes);
+        Some(decision.preemptions)
     }
 
-    /// A decision that places more than `decided`, because less important workloads give something up, and the rows with which they do: as
-    /// few of their pods as place as much as all of them would, the least important first.
-    fn preempt(
-        &mut self,
+    fn decide(
+        &self,
         key: &WorkloadKey,
-        decided: &Decided,
-        budget: Budget,
-    ) -> Option<(Decided, Vec<PlacementChange>)> {
-        let offers = Offers::to(key, &self.state, &self.preemptible, &self.preempted);
-        if offers.pods() == 0 {
-            return None;
-        }
-        let mut best = self.decide_with(&offers, key, budget)?;
-        if decided.changes.is_empty() && self.only_ends_lost(key, &best.0) {
-            return Some(best);
-        }
-        let gained = u32::try_from(best.0.gained - decided.gained).ok();
-        let gained = gained.filter(|gained| *gained > 0)?;
-        // A pod makes room for one, so fewer cannot be enough.
-        let (mut too_few, mut enough, mut next) = (gained - 1, offers.pods(), gained);
-        while enough.saturating_sub(too_few) > 1 {
-            let fewer = self.decide_with(&offers.first(next), key, budget);
-            match fewer.filter(|(fewer, _)| fewer.gained >= best.0.gained) {
-                Some(fewer) => (best, enough) = (fewer, next),
-                None => too_few = next,
-            }
-            next = too_few + (enough - too_few) / 2;
-        }
-        let others = best.1.iter().map(|row| row.workload.clone());
-        self.preempted.extend(others);
-        Some(best)
-    }
-
-    /// Whether `decided` only takes a `Single` from a member that is lost. Before it is certain that it has stopped there, it takes nothing
-    /// from others, and it is never certain while the row stays.
-    fn only_ends_lost(&self, key: &WorkloadKey, decided: &Decided) -> bool {
-        let workload = self.state.workloads.get(key);
-        let is_lost = |name| { self.state.members.get(name) }.is_some_and(|it| !it.lease.is_held());
-        let mut ends = decided.changes.iter();
-        !decided.changes.is_empty()
-            && workload.is_some_and(|it| it.spec.placement.mode == Mode::Single)
-            && ends.all(|row| row.share.is_none() && is_lost(&row.member))
-    }
-
-    /// What is decided if others make this room, and the rows with which they do. `None` if it is not enough for what was decided.
-    fn decide_with(
-        &mut self,
-        offers: &Offers,
-        key: &WorkloadKey,
-        budget: Budget,
-    ) -> Option<(Decided, Vec<PlacementChange>)> {
-        self.rooms.lend(offers.rooms(&self.rooms));
-        let decided = self.decide(key, budget);
-        self.rooms.take_back();
-        let decided = decided?;
-        let rows = offers.accept(key, &decided.placed, &self.state, &self.rooms)?;
-        Some((decided, rows))
-    }
-
-    fn decide(&self, key: &WorkloadKey, mut budget: Budget) -> Option<Decided> {
-        let number = *self.known.get(key)?;
-        let candidates = self.candidates.get(&number)?;
+        soft: &SoftState<'_>,
+        mut budget: SurgeBudget,
+    ) -> Option<Decision> {
+        let (number, candidates) = self.groups.of(key)?;
         let workload = self.state.workloads.get(key)?;
-        let mut case = Case::new(
-            &self.state,
-            (key, workload),
-            candidates,
-            &self.observations,
-            &self.heard,
-            (&self.order, &self.rooms),
-        );
-        let (wishes, unplaced) = match (workload.spec.placement.mode, &workload.spec.data) {
-            (Mode::Divided, _) => select::divided(&case, &mut budget),
-            (Mode::Duplicated, _) => select::duplicated(&case),
-            (Mode::Single, None) => select::single(&case),
-            (Mode::Single, Some(rules)) => data::primary(&case, rules, &self.order),
+        let view = PlanView {
+            state: &self.state,
+            soft,
+            drained: &self.drained,
+            order: &self.order,
+            rooms: &self.rooms,
         };
-        let is_everywhere = workload.spec.placement.mode == Mode::Duplicated;
+        let mut context = WorkloadContext::new(view, key, workload, candidates);
+        context.shortlist = ranking::shortlist(&context);
+
+        let mode = context.rules().mode;
+        let (desired, unplaced) = match (mode, &workload.spec.data) {
+            (Mode::Divided, _) => modes::divided(&context, &mut budget),
+            (Mode::Duplicated, _) => modes::duplicated(&context),
+            (Mode::Single, None) => modes::single(&context),
+            (Mode::Single, Some(rules)) => data::primary(&context, rules),
+        };
         let (standbys, lacks_standby) = match workload.spec.data {
-            Some(_) => data::followers(&case, &wishes, &self.order),
-            None => standby::rows(&case, &wishes, &self.order),
+            Some(_) => data::follower_rows(&context, &desired),
+            None => standby::rows(&context, &desired),
         };
-        let lacks_some = unplaced.is_some() || lacks_standby;
-        if lacks_some || is_everywhere {
-            case.note_full();
-        }
-        let planned = wishes
-            .iter()
-            .filter_map(|(name, wish)| Some((name, wish.share.as_ref()?)));
-        let unchanged = case
-            .placed
-            .iter()
-            .filter(|(name, _)| !wishes.contains_key(*name));
-        let missing_endpoint = case
-            .endpoints
-            .gap(planned.chain(unchanged.map(|(name, row)| (name, &row.share))));
-        let mut changes = case.changes(wishes);
+        let missing_endpoint = missing_endpoint(&context, &desired);
+        let mut changes = desired::rows(&context, desired);
         changes.extend(standbys);
-        // What is on a member that it has to leave does not count: it may not run.
-        let stays = changes.iter().filter(|row| case.may_host(&row.member));
-        let gained = stays.map(|row| gained(case.placed.get(&row.member), row));
-        let gained = gained.sum();
-        let placed = changes.iter().filter_map(|row| {
-            let before = case.placed.get(&row.member).map(|row| &row.share);
-            let added = case.pods.added(before, row.share.as_ref()?);
-            Some((row.member.clone(), added))
-        });
-        Some(Decided {
-            placed: placed.collect(),
-            gained,
-            is_crowded: budget.crowded() || lacks_some || case.is_crowded(),
-            is_watchful: unplaced.is_some() || case.is_watchful() || self.observations.has(key),
-            is_over_budget: budget.refused(),
+
+        let is_incomplete = unplaced.is_some() || lacks_standby;
+        let mut full = BTreeSet::new();
+        if is_incomplete || mode == Mode::Duplicated {
+            full = findings::full_members(&context);
+        }
+        let own = findings::own(&context, &full);
+        let has_limits = context
+            .observations
+            .is_some_and(WorkloadObservations::has_limits);
+        Some(Decision {
+            preemptions: Vec::new(),
+            added_pods: added_pods(&context, &changes),
+            gained: changes.iter().map(|row| gained(&context, row)).sum(),
+            waits_for_room: budget.take_waits_for_room()
+                || is_incomplete
+                || !full.is_empty()
+                || has_limits,
+            depends_on_members: unplaced.is_some() || own.is_some() || depends_on_members(&context),
+            is_over_budget: budget.take_refused(),
             budget,
             diagnosis: Diagnosis {
                 findings: number,
-                own: case.findings(),
+                own,
                 missing_endpoint,
                 unplaced,
-                wanted: self.observations.wanted(key),
+                wanted: soft.observations.wanted(key),
                 generation: workload.generation,
             },
             changes,
         })
     }
 
-    /// Notes what follows from a decision for the workloads that come after it, and for the next plan.
-    fn note(&mut self, key: &WorkloadKey, decided: &Decided) {
-        for row in &decided.changes {
+    /// A decision that places more than `plain` by preemption. A binary search finds the fewest pods that gain as much as all would.
+    fn preempt(
+        &mut self,
+        key: &WorkloadKey,
+        soft: &SoftState<'_>,
+        plain: &Decision,
+        budget: SurgeBudget,
+    ) -> Option<Decision> {
+        let offers = Offers::to(key, &self.state, &self.preemptible, &self.preempted);
+        if offers.pods() == 0 {
+            return None;
+        }
+        let mut best = self.decide_with(&offers, key, soft, budget)?;
+        if plain.changes.is_empty() && self.only_leaves_lost_members(key, &best) {
+            return Some(best);
+        }
+        let gained = u32::try_from(best.gained - plain.gained)
+            .ok()
+            .filter(|it| *it > 0)?;
+        // One preempted pod makes room for one pod, so fewer than `gained` cannot be enough.
+        let (mut too_few, mut enough, mut next) = (gained - 1, offers.pods(), gained);
+        while enough.saturating_sub(too_few) > 1 {
+            match self.decide_with(&offers.first(next), key, soft, budget) {
+                Some(fewer) if fewer.gained >= best.gained => (best, enough) = (fewer, next),
+                Some(_) | None => too_few = next,
+            }
+            next = too_few + (enough - too_few) / 2;
+        }
+        self.preempted
+            .extend(best.preemptions.iter().map(|row| row.workload.clone()));
+        Some(best)
+    }
+
+    /// Whether `decision` only removes a `Single` from a lost member. That removal starts the wait for its stop; preemption follows it.
+    fn only_leaves_lost_members(&self, key: &WorkloadKey, decision: &Decision) -> bool {
+        let workload = self.state.workloads.get(key);
+        !decision.changes.is_empty()
+            && workload.is_some_and(|it| it.spec.placement.mode == Mode::Single)
+            && decision.changes.iter().all(|row| {
+                let member = self.state.members.get(&row.member);
+                row.share.is_none() && member.is_some_and(|it| !it.lease.is_held())
+            })
+    }
+
+    /// The decision with the room of the offered pods. `None` if their preemption would not free enough.
+    fn decide_with(
+        &mut self,
+        offers: &Offers,
+        key: &WorkloadKey,
+        soft: &SoftState<'_>,
+        budget: SurgeBudget,
+    ) -> Option<Decision> {
+        self.rooms.lend(offers.rooms(&self.rooms));
+        let attempt = self.decide(key, soft, budget);
+        self.rooms.take_back();
+        let mut decision = attempt?;
+        decision.preemptions =
+            offers.accept(key, &decision.added_pods, &self.state, &self.rooms)?;
+        Some(decision)
+    }
+
+    /// Counts a decision against load and room, and indexes it for the next plan.
+    fn record(&mut self, key: &WorkloadKey, decision: &Decision) {
+        for row in &decision.changes {
             let is_placed = self.state.placements.get(key, &row.member).is_some();
             if is_placed != row.share.is_some() {
                 self.order.plan(&row.member, row.share.is_some());
             }
         }
-        for (member, demands) in &decided.placed {
-            self.rooms.plan((key, &self.state), member, demands);
+        for (member, demands) in &decision.added_pods {
+            self.rooms.plan(key, &self.state, member, demands);
         }
-        let diagnosis = &decided.diagnosis;
-        if let Some(candidates) = self.candidates.get_mut(&diagnosis.findings) {
-            keep(&mut candidates.watchful, key, decided.is_watchful);
+        let diagnosis = &decision.diagnosis;
+        if let Some(dependents) = self.groups.dependents_mut(diagnosis.findings) {
+            set_membership(dependents, key, decision.depends_on_members);
         }
         if self.diagnoses.get(key) != Some(diagnosis) {
             self.diagnoses.insert(key.clone(), diagnosis.clone());
         }
-        keep(&mut self.crowded, key, decided.is_crowded);
-        keep(&mut self.over_budget, key, decided.is_over_budget);
-        keep(&mut self.pending, key, !decided.changes.is_empty());
+        set_membership(&mut self.waiting_for_room, key, decision.waits_for_room);
+        set_membership(&mut self.over_budget, key, decision.is_over_budget);
+        set_membership(&mut self.pending, key, !decision.changes.is_empty());
     }
+}
+
+/// The first Service that a host would not reach once `desired` applies.
+fn missing_endpoint(context: &WorkloadContext<'_>, desired: &DesiredShares) -> Option<String> {
+    let planned = desired
+        .iter()
+        .filter_map(|(name, it)| Some((name, it.share.as_ref()?)));
+    let unchanged = context
+        .placed
+        .iter()
+        .filter(|(name, _)| !desired.contains_key(*name))
+        .map(|(name, row)| (name, &row.share));
+    context.endpoints.gap(planned.chain(unchanged))
+}
+
+fn added_pods(
+    context: &WorkloadContext<'_>,
+    changes: &[PlacementChange],
+) -> Vec<(MemberName, Demands)> {
+    let added = changes.iter().filter_map(|row| {
+        let before = context.placed.get(&row.member).map(|it| &it.share);
+        Some((
+            row.member.clone(),
+            context.pods.added(before, row.share.as_ref()?),
+        ))
+    });
+    added.collect()
+}
+
+/// The lasting replicas and tasks that a row adds. Replicas on a member that they must leave do not count.
+fn gained(context: &WorkloadContext<'_>, row: &PlacementChange) -> i64 {
+    if !context.may_host(&row.member) {
+        return 0;
+    }
+    let count = |share: &Share| -> i64 {
+        let running = share
+            .iter()
+            .filter(|(it, _)| it.has_replicas() || it.is_task());
+        running.map(|(_, count)| i64::from(count)).sum()
+    };
+    let after = match (row.share.as_ref().filter(|_| !row.prepared), &row.surge) {
+        (Some(share), Some(surge)) => count(&share.without(&surge.share)),
+        (Some(share), None) => count(share),
+        (None, _) => 0,
+    };
+    after
+        - context
+            .placed
+            .get(&row.member)
+            .map_or(0, |it| count(&it.base()))
+}
+
+/// Whether a fully placed workload still has a use for another candidate.
+fn depends_on_members(context: &WorkloadContext<'_>) -> bool {
+    let (workload, view) = (context.workload, &context.view);
+    context
+        .placed
+        .iter()
+        .any(|(name, row)| row.surge.is_some() || view.is_away(name))
+        || context.observations.is_some()
+        || context.endpoints.depends_on_gateways()
+        || !workload.avoided.is_empty()
+        || workload.rebalances()
+        || workload.spec.bundle.is_some()
+        || workload.spec.failover.standby > 0
+        || context.rules().has_affinity()
+        || context.rules().mode == Mode::Duplicated
 }

@@ -332,11 +332,7 @@ fn an_explanation_and_a_simulation_know_what_is_full() {
     let mut federation = Federation::with_room(&[("acme-1", 4), ("acme-2", 1)]);
     federation.put_web(WEB, Mode::Divided, 4);
     federation.step();
-    let explanation = explain(
-        &federation.state,
-        federation.hearsay(),
-        &WEB.parse().unwrap(),
-    );
+    let explanation = explain(&federation.state, federation.soft(), &WEB.parse().unwrap());
     assert!(
         explanation
             .unwrap()
@@ -346,7 +342,7 @@ fn an_explanation_and_a_simulation_know_what_is_full() {
     );
     federation.put_web("acme/shop/other", Mode::Single, 1);
     let key: WorkloadKey = "acme/shop/other".parse().unwrap();
-    let explanation = explain(&federation.state, federation.hearsay(), &key).unwrap();
+    let explanation = explain(&federation.state, federation.soft(), &key).unwrap();
     let full = explanation
         .members
         .iter()
@@ -361,7 +357,7 @@ fn an_explanation_and_a_simulation_know_what_is_full() {
     let asker = ("acme-1".parse().unwrap(), "acme".parse().unwrap());
     let simulation = simulate(
         &federation.state,
-        federation.hearsay(),
+        federation.soft(),
         (&asker.0, &asker.1),
         &[lose],
     );

@@ -24,7 +24,7 @@ impl Federation {
 
     /// What is left on a member, in words.
     fn left(&self, name: &str) -> String {
-        let drain = progress(&self.state, self.hearsay(), &name.parse().unwrap()).unwrap();
+        let drain = progress(&self.state, self.soft(), &name.parse().unwrap()).unwrap();
         let left = drain.left.iter().map(|(key, why)| format!("{key} {why}"));
         left.collect::<Vec<_>>().join("; ")
     }

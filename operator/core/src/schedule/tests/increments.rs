@@ -10,7 +10,7 @@ use crate::{
     id::NodeId,
     price::{Price, Prices},
     reason::Reason,
-    schedule::observations::Why,
+    schedule::history::observations::LeaveCause,
     selector::{Effect, Labelled, Taint},
     state::Seat,
     workload::{
@@ -160,7 +160,7 @@ impl Federation {
         let member: MemberName = NAMES[event.member].parse().unwrap();
         let settled = self.observations.settled().clone();
         self.observations = Observations::of(&key(event.workload), |about| match event.value % 4 {
-            0 => about.leave(&member, "no room", Why::Refused),
+            0 => about.leave(&member, "no room", LeaveCause::Refused),
             1 => about.limit(&member, event.value.into(), "no node"),
             2 => about.give_back(&member),
             _ => about.forgive(&member),
@@ -347,9 +347,9 @@ impl Federation {
     fn short_of_room(&mut self) -> [BTreeSet<WorkloadKey>; 2] {
         self.state.voters.clear();
         self.state.index = self.index;
-        let hearsay = self.hearsay();
-        let mut drill = Drill::new(&self.state, hearsay);
-        while drill.simulate_next(hearsay) {}
+        let soft = self.soft();
+        let mut drill = Drill::new(&self.state, soft);
+        while drill.simulate_next(soft) {}
         let drilled = drill.shortages().iter();
         let drilled = drilled.filter(|(_, it)| it.domain == FailureDomain::Cluster);
         let held = self.state.members.iter();
@@ -358,7 +358,7 @@ impl Federation {
             let (domain, lost) = (FailureDomain::Cluster, name.to_string());
             let asker = (name, &"acme".parse().unwrap());
             let lose = Change::Lose { domain, name: lost };
-            let workloads = simulate(&self.state, hearsay, asker, &[lose])
+            let workloads = simulate(&self.state, soft, asker, &[lose])
                 .unwrap()
                 .workloads;
             workloads.into_iter().filter(|(_, it)| it.fails)

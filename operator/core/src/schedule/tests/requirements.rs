@@ -229,7 +229,7 @@ fn an_explanation_has_the_answer_of_every_member() {
     federation.step();
     let key = WEB.parse().unwrap();
     let explained = || {
-        let explanation = explain(&federation.state, federation.hearsay(), &key).unwrap();
+        let explanation = explain(&federation.state, federation.soft(), &key).unwrap();
         let members = explanation.members.into_iter();
         let members = members.map(|(name, verdict)| {
             let share = verdict
@@ -260,7 +260,7 @@ fn an_explanation_has_the_answer_of_every_member() {
     );
     let unknown = "acme/shop/other".parse().unwrap();
     assert_eq!(
-        explain(&federation.state, federation.hearsay(), &unknown),
+        explain(&federation.state, federation.soft(), &unknown),
         None
     );
 }

@@ -105,9 +105,9 @@ fn who_has_no_second_host_is_told_which_domain_has_them_all() {
 /// What workloads would lack after the loss of a failure domain.
 fn drilled(federation: &mut Federation) -> BTreeMap<String, String> {
     federation.state.index = federation.index;
-    let hearsay = federation.hearsay();
-    let mut drill = Drill::new(&federation.state, hearsay);
-    while drill.simulate_next(hearsay) {}
+    let soft = federation.soft();
+    let mut drill = Drill::new(&federation.state, soft);
+    while drill.simulate_next(soft) {}
     let shortages = drill.shortages().iter();
     let words = shortages.map(|(key, it)| {
         let words = format!("{}: {}", it.domain, it.gap);

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     capacity::Capacities,
     invariants,
-    schedule::{Hearsay, Observations, Planner},
+    schedule::{Observations, Planner, SoftState},
 };
 
 /// What a member asks for: as the rules intend it, or with some places changed.
@@ -293,8 +293,8 @@ proptest! {
             ledger.hear(number, lane, &command);
             prop_assert_eq!(invariants::check(&ledger.state), Ok(()), "after {}", command);
 
-            let hearsay = Hearsay::of_all_heard(&observations, &capacities);
-            let plan = planner.plan(&ledger.state, hearsay);
+            let soft = SoftState::of_all_heard(&observations, &capacities);
+            let plan = planner.plan(&ledger.state, soft);
             if !plan.is_empty() {
                 ledger.ask(1, &ledger.state.assignment(plan));
                 prop_assert_eq!(invariants::check(&ledger.state), Ok(()), "planned after {}", command);

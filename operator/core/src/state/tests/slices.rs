@@ -11,7 +11,7 @@ use super::{
 use crate::{
     capacity::Capacities,
     checkpoint::Assignments,
-    schedule::{Hearsay, Observations, Planner},
+    schedule::{Observations, Planner, SoftState},
     slice::{
         Concerned, Known, PlacementPhase, PlacementReport, Slice, SliceUpdate, Slices, Standing,
     },
@@ -71,11 +71,11 @@ impl Soft {
             5 => standing.stands_by(&host, self.pool),
             _ => {
                 let (observations, capacities) = (Observations::default(), Capacities::new());
-                let hearsay = Hearsay {
+                let soft = SoftState {
                     silent: &standing.suspects.silent,
-                    ..Hearsay::of_all_heard(&observations, &capacities)
+                    ..SoftState::of_all_heard(&observations, &capacities)
                 };
-                planner.plan(state, hearsay);
+                planner.plan(state, soft);
                 standing.diagnoses = planner.diagnoses().clone();
                 standing.findings = planner.findings().clone();
             }
@@ -218,7 +218,7 @@ fn what_a_new_leader_has_not_heard_yet_is_as_it_was() {
     }
     let (mut planner, state) = (Planner::default(), &ledger.state);
     let (observations, capacities) = (Observations::default(), Capacities::new());
-    planner.plan(state, Hearsay::of_all_heard(&observations, &capacities));
+    planner.plan(state, SoftState::of_all_heard(&observations, &capacities));
     standing.diagnoses = planner.diagnoses().clone();
     standing.findings = planner.findings().clone();
     let tell = |state: &State, standing: &Standing| {

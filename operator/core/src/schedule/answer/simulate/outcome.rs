@@ -1,0 +1,103 @@
+//! How a copy of the state ends once all is settled.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use imbl::OrdMap;
+
+use crate::{
+    domain::FailureDomain,
+    id::{MemberName, WorkloadKey},
+    price::Price,
+    schedule::{Diagnosis, Findings, eligible::diagnosis::found},
+    state::{State, Workload},
+    workload::{Mode, Share},
+};
+
+/// The members that are named as ruled out.
+const NAMED: usize = 5;
+
+/// A state, and what the planner found about it.
+#[derive(Debug)]
+pub(super) struct Outcome {
+    pub(super) state: State,
+    pub(super) diagnoses: OrdMap<WorkloadKey, Diagnosis>,
+    pub(super) findings: OrdMap<u64, Arc<Findings>>,
+}
+
+/// Whether a member holds its lease.
+pub(super) fn holds_lease(state: &State, name: &MemberName) -> bool {
+    let member = state.members.get(name);
+    member.is_some_and(|member| member.lease.is_held())
+}
+
+impl Outcome {
+    /// What runs of a workload, on members that hold their leases.
+    pub(super) fn runs(&self, key: &WorkloadKey) -> BTreeMap<MemberName, Share> {
+        let rows = self.state.placements.of(key);
+        rows.filter(|(name, _)| holds_lease(&self.state, name))
+            .map(|(name, row)| (name.clone(), row.share.clone()))
+            .collect()
+    }
+
+    /// What an hour of a workload costs; `None` if it runs nowhere, or one of its hosts does not say what it costs.
+    pub(super) fn price(&self, key: &WorkloadKey) -> Option<Price> {
+        let pods = self.state.workloads.get(key)?.spec.pods();
+        let runs = self.runs(key);
+        if runs.is_empty() {
+            return None;
+        }
+        runs.iter()
+            .try_fold(Price::default(), |sum, (name, share)| {
+                let prices = &self.state.members.get(name)?.attributes.prices;
+                Some(sum.plus(pods.price(share, prices)?))
+            })
+    }
+
+    fn found(&self, key: &WorkloadKey) -> Option<(&Diagnosis, &Findings)> {
+        found(&self.diagnoses, &self.findings, key)
+    }
+
+    pub(super) fn survives(&self, key: &WorkloadKey) -> Option<FailureDomain> {
+        self.found(key)?.1.survives
+    }
+
+    /// The replicas that `workload` asks for and that nobody runs of what has its name here.
+    pub(super) fn missing(&self, key: &WorkloadKey, workload: &Workload) -> u32 {
+        let wanted = self.diagnoses.get(key).and_then(|found| found.wanted);
+        let asked = workload.spec.counts_with(wanted).total();
+        let runs = self.runs(key);
+        match workload.spec.placement.mode {
+            Mode::Duplicated if runs.is_empty() => asked,
+            Mode::Duplicated => 0,
+            Mode::Divided | Mode::Single => {
+                asked.saturating_sub(runs.values().map(Share::total).sum())
+            }
+        }
+    }
+
+    /// Whether `workload` does not run as it should, and did `before`.
+    pub(super) fn fails(&self, before: &Self, key: &WorkloadKey, workload: &Workload) -> bool {
+        let lacks = |outcome: &Self| outcome.why_unplaced(key).is_some();
+        let stops = || self.runs(key).is_empty() && !before.runs(key).is_empty();
+        (lacks(self) && !lacks(before))
+            || self.missing(key, workload) > before.missing(key, workload)
+            || stops()
+    }
+
+    /// Why it is not wholly placed.
+    pub(super) fn why_unplaced(&self, key: &WorkloadKey) -> Option<&str> {
+        self.diagnoses.get(key)?.unplaced.as_deref()
+    }
+
+    /// The same, with the members that are ruled out.
+    pub(super) fn unplaced(&self, key: &WorkloadKey) -> Option<String> {
+        let unplaced = self.why_unplaced(key)?;
+        let named = self.found(key)?.1.excluded.named().into_iter();
+        let named = named.map(|(name, (_, message))| format!("{name}: {message}"));
+        let named: Vec<_> = named.take(NAMED).collect();
+        Some(match named.as_slice() {
+            [] => unplaced.to_owned(),
+            named => format!("{unplaced} ({})", named.join("; ")),
+        })
+    }
+}

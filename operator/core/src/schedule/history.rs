@@ -1,0 +1,15 @@
+//! How have hosts behaved over time?
+//!
+//! The `observer` passes each `input` to six trackers: `refusals`, `unready`, `returns`, `lost`, `headroom` and `timetable`. Each records
+//! when a condition began, and adds to the `observations` once it has lasted long enough. A new leader starts these timers again, so no
+//! replica moves early.
+
+mod headroom;
+pub(super) mod input;
+mod lost;
+pub(super) mod observations;
+pub(super) mod observer;
+mod refusals;
+mod returns;
+mod timetable;
+mod unready;

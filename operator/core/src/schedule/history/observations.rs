@@ -1,0 +1,216 @@
+//! What the planner must know of what hosts did over time.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use crate::{
+    id::{MemberName, WorkloadKey},
+    reason::Reason,
+    state::Workload,
+    workload::{Mode, WorkloadSpec},
+};
+
+/// How long a member that refused a share of a workload gets no other of it: long enough that a port or a quota is
+/// likely to have changed, short enough that nobody has to intervene when it has.
+pub const AVOIDED_FOR: Duration = Duration::from_mins(10);
+
+/// What was seen of hosts, by workload.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Observations {
+    about: BTreeMap<WorkloadKey, WorkloadObservations>,
+    /// The members that have been well for long enough to take over what runs elsewhere, while any workload wants that.
+    settled: BTreeSet<MemberName>,
+}
+
+/// What was seen about one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct WorkloadObservations {
+    /// The members that a share has to leave, each with why and the words about it.
+    leaving: BTreeMap<MemberName, (LeaveCause, String)>,
+    /// The members that get no more than so many replicas, with the words about each.
+    limits: BTreeMap<MemberName, (u32, String)>,
+    /// The members avoided for long enough.
+    forgiven: BTreeSet<MemberName>,
+    /// The members that are back and due to get their part again.
+    back: BTreeSet<MemberName>,
+    /// The members that are lost and waited for.
+    awaited: BTreeSet<MemberName>,
+    /// How many replicas its timetable asks for.
+    pub(crate) wanted: Option<u32>,
+    /// Whether its owner asked to have it divided anew.
+    pub(crate) rebalance_requested: bool,
+    /// How many replicas may still move for evenness within the hour, if that is limited.
+    pub(crate) moves_left: Option<u32>,
+    /// How far its autoscaler may go in some members from now on.
+    pub(crate) limits_by_use: Option<AutoscalerLimits>,
+}
+
+/// How far the autoscaler of a workload may go in some members from now on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct AutoscalerLimits {
+    /// The first member where it is at its limit.
+    pub(crate) busy: MemberName,
+    pub(crate) most: BTreeMap<MemberName, u32>,
+}
+
+/// Why a share leaves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LeaveCause {
+    /// The host refuses it.
+    Refused,
+    /// Nothing of it is ready there any more.
+    Unready,
+}
+
+impl Observations {
+    /// What was seen about one workload, for the planner's own tests.
+    #[cfg(test)]
+    pub(crate) fn of(key: &WorkloadKey, object: impl FnOnce(&mut WorkloadObservations)) -> Self {
+        let mut observations = Self::default();
+        object(observations.of_mut(key));
+        observations
+    }
+
+    pub(crate) fn of_mut(&mut self, key: &WorkloadKey) -> &mut WorkloadObservations {
+        self.about.entry(key.clone()).or_default()
+    }
+
+    pub(crate) fn get(&self, key: &WorkloadKey) -> Option<&WorkloadObservations> {
+        self.about.get(key)
+    }
+
+    /// Whether the share of `member` should leave it.
+    pub(crate) fn leaves(&self, key: &WorkloadKey, member: &MemberName) -> bool {
+        let about = self.get(key);
+        about.is_some_and(|about| about.leaving.contains_key(member))
+    }
+
+    /// Whether a part stays with `member`, should that be lost.
+    pub(crate) fn waits_for(
+        &self,
+        key: &WorkloadKey,
+        workload: &Workload,
+        member: &MemberName,
+    ) -> bool {
+        let is_awaited = |about: &WorkloadObservations| about.awaited.contains(member);
+        workload.spec.moves_after().is_none() || self.get(key).is_some_and(is_awaited)
+    }
+
+    /// Takes over what the timetable of `spec`, which is put in the place of a workload, says at `time`.
+    pub(crate) fn put(&mut self, key: &WorkloadKey, spec: &WorkloadSpec, time: i64) {
+        let wanted = spec.slot_at(time).replicas;
+        if wanted != self.wanted(key) {
+            self.of_mut(key).wanted = wanted;
+        }
+    }
+
+    /// How many replicas a workload has by its timetable instead of `placement.replicas`.
+    pub(crate) fn wanted(&self, key: &WorkloadKey) -> Option<u32> {
+        self.get(key)?.wanted
+    }
+
+    /// The members that a share of this workload has to leave.
+    pub(crate) fn leaving(&self, key: &WorkloadKey) -> impl Iterator<Item = &MemberName> {
+        let about = self.get(key).into_iter();
+        about.flat_map(|about| about.leaving.keys())
+    }
+
+    pub(crate) fn settle(&mut self, member: &MemberName) {
+        self.settled.insert(member.clone());
+    }
+
+    /// The members that may take over what runs elsewhere.
+    pub(crate) fn settled(&self) -> &BTreeSet<MemberName> {
+        &self.settled
+    }
+
+    /// The workloads about which `other` says something else.
+    pub(crate) fn difference<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> impl Iterator<Item = &'a WorkloadKey> {
+        let all = self.about.keys().chain(other.about.keys());
+        all.filter(move |key| self.get(key) != other.get(key))
+    }
+
+    /// What speaks against `member`, if it refuses the workload or did so not long ago.
+    pub(crate) fn refusal<'a>(
+        &'a self,
+        key: &WorkloadKey,
+        workload: &'a Workload,
+        member: &MemberName,
+    ) -> Option<&'a str> {
+        if workload.spec.placement.mode == Mode::Duplicated {
+            return None;
+        }
+        let about = self.get(key);
+        if let Some((_, message)) = about.and_then(|about| about.leaving.get(member)) {
+            return Some(message);
+        }
+        let avoided = workload.avoided.get(member)?;
+        (!about.is_some_and(|it| it.forgiven.contains(member))).then_some(avoided)
+    }
+}
+
+impl WorkloadObservations {
+    pub(crate) fn leave(&mut self, member: &MemberName, message: &str, why: LeaveCause) {
+        let leaving = (why, message.to_owned());
+        self.leaving.insert(member.clone(), leaving);
+    }
+
+    pub(crate) fn limit(&mut self, member: &MemberName, replicas: u32, message: &str) {
+        let limit = (replicas, message.to_owned());
+        self.limits.insert(member.clone(), limit);
+    }
+
+    pub(crate) fn forgive(&mut self, member: &MemberName) {
+        self.forgiven.insert(member.clone());
+    }
+
+    /// The most that `member` gets, with the words about that.
+    pub(crate) fn limit_of(&self, member: &MemberName) -> Option<(u32, &str)> {
+        let (replicas, message) = self.limits.get(member)?;
+        Some((*replicas, message))
+    }
+
+    pub(crate) fn await_return(&mut self, member: &MemberName) {
+        self.awaited.insert(member.clone());
+    }
+
+    pub(crate) fn give_back(&mut self, member: &MemberName) {
+        self.back.insert(member.clone());
+    }
+
+    /// The members that are back and due to get their part again.
+    pub(crate) fn returned(&self) -> impl Iterator<Item = &MemberName> {
+        self.back.iter()
+    }
+
+    pub(crate) fn has_limits(&self) -> bool {
+        !self.limits.is_empty()
+    }
+
+    /// Why a share leaves `member`, if it does.
+    pub(crate) fn reason(&self, member: &MemberName) -> Option<Reason> {
+        let (why, message) = self.leaving.get(member).cloned()?;
+        let member = member.clone();
+        let reason = match why {
+            LeaveCause::Refused => Reason::MemberRefused { member, message },
+            LeaveCause::Unready => Reason::MemberUnready { member, message },
+        };
+        Some(reason.bounded())
+    }
+}
+
+/// The reason against a member that refused a workload, or did not keep it ready.
+pub(crate) const REFUSED: &str = "Refused";
+
+/// Why such a member does not host the workload.
+pub(crate) fn exclusion(message: &str) -> String {
+    let again = AVOIDED_FOR.as_secs() / 60;
+    format!(
+        "it could not take its part, and gets none before an edit or for {again} min: {message}"
+    )
+}

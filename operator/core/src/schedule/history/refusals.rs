@@ -1,0 +1,100 @@
+//! What hosts refuse: a share that its host cannot apply moves to a member that can.
+//!
+//! - A share leaves a member that has refused it without a break for `failover.unplaceableAfter`, if nothing that runs is
+//!   lost by that: nothing of it runs there, or another host is ready with the same generation. The row that takes it away has
+//!   the reason `MemberRefused`.
+//! - A member that only has the objects ready (`failover.standby`) refuses them likewise, and another one takes its place.
+//! - That member is avoided (`Workload::avoided`, in the ledger) until the workload is edited or [`AVOIDED_FOR`] is over.
+//! - What runs also stays where an override is for that member: others do not have the mistake that may be in it.
+//! - A share that no member takes stays where it is.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use super::{
+    input::{ObserverInput, PerRow, rows},
+    observations::{AVOIDED_FOR, LeaveCause, Observations},
+};
+use crate::{
+    id::{Generation, MemberName, WorkloadKey},
+    slice::PlacementReport,
+    state::Workload,
+};
+
+/// Since when hosts refuse what they were given, on the monotonic clock of the leader.
+#[derive(Debug, Default)]
+pub(crate) struct Refusals {
+    refused: PerRow<(Generation, Duration)>,
+    avoided: PerRow<Duration>,
+}
+
+impl Refusals {
+    /// Takes over who refuses a workload, and who is avoided.
+    pub(crate) fn note(&mut self, input: &ObserverInput<'_>, key: &WorkloadKey) {
+        let refused = self.refused.remove(key).unwrap_or_default();
+        let avoided = self.avoided.remove(key).unwrap_or_default();
+        let Some(workload) = input.state.workloads.get(key) else {
+            return;
+        };
+        let reports = input.reports.of(key);
+        let reports = reports.filter(|(member, _)| input.refusal(key, workload, member).is_some());
+        let since = |(member, _): (&MemberName, _)| {
+            let known = refused.get(member);
+            let known = known.filter(|(generation, _)| *generation == workload.generation);
+            let since = known.map_or(input.now, |(_, since)| *since);
+            (member.clone(), (workload.generation, since))
+        };
+        let refused: BTreeMap<_, _> = reports.map(since).collect();
+        if !refused.is_empty() {
+            self.refused.insert(key.clone(), refused);
+        }
+        let since = |member: &MemberName| {
+            let since = avoided.get(member).copied().unwrap_or(input.now);
+            (member.clone(), since)
+        };
+        let avoided: BTreeMap<_, _> = workload.avoided.keys().map(since).collect();
+        if !avoided.is_empty() {
+            self.avoided.insert(key.clone(), avoided);
+        }
+    }
+
+    /// Adds what follows by now.
+    pub(crate) fn judge(&self, input: &ObserverInput<'_>, observations: &mut Observations) {
+        for (key, member, (_, since)) in rows(&self.refused) {
+            let workload = input.state.workloads.get(key);
+            let report = input.reports.get(key, member);
+            let (Some(workload), Some(report)) = (workload, report) else {
+                continue;
+            };
+            let patience = workload.spec.failover.unplaceable_after();
+            let ends = input.now.saturating_sub(*since) >= patience;
+            if ends && loses_nothing(input, key, workload, member, report) {
+                let about = observations.of_mut(key);
+                about.leave(member, &report.message, LeaveCause::Refused);
+            }
+        }
+        for (key, member, since) in rows(&self.avoided) {
+            if input.now.saturating_sub(*since) >= AVOIDED_FOR {
+                observations.of_mut(key).forgive(member);
+            }
+        }
+    }
+}
+
+/// Whether the share can leave its host without the loss of something that runs. An edit that every host would refuse
+/// must not take away what runs of the generation before,
+/// and neither must a mistake in an override for this host, which no other host would report.
+fn loses_nothing(
+    input: &ObserverInput<'_>,
+    key: &WorkloadKey,
+    workload: &Workload,
+    member: &MemberName,
+    refused: &PlacementReport,
+) -> bool {
+    if !refused.runs {
+        return true;
+    }
+    let row = input.state.members.get(member);
+    let label = |key: &str| row.and_then(|row| row.label(member, key));
+    let mut others = input.reports.of(key).map(|(other, _)| other);
+    !workload.spec.is_overridden(label) && others.any(|it| input.is_ready(key, workload, it))
+}

@@ -1,0 +1,130 @@
+//! Members that are back: what others took over from them moves back after a while.
+//!
+//! A row says why it was made. While one says that a member was lost or drained, and that member has nothing of the workload,
+//! its part is with others. Once that member was well without a break for `failover.failback.after`, it is due to get it back; the
+//! planner does the rest (`failback`).
+//!
+//! A workload with `placement.rebalance` needs no such row: any member that was well for [`FAILBACK_AFTER`] may get a part of it, and any at
+//! all where its owner has just asked for it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use super::{input::ObserverInput, observations::Observations};
+use crate::{
+    command::Scheduling,
+    id::{MemberName, WorkloadKey},
+    reason::Reason,
+    state::{Decision, MAX_DECISIONS, Workload},
+    workload::{FAILBACK_AFTER, Share},
+};
+
+/// In seconds.
+const HOUR: i64 = 60 * 60;
+
+/// Whose parts are with others, and since when those members are well, on the monotonic clock of the leader.
+#[derive(Debug, Default)]
+pub(crate) struct Returns {
+    away: BTreeMap<WorkloadKey, BTreeSet<MemberName>>,
+    /// The workloads with `placement.rebalance`.
+    rebalancing: BTreeSet<WorkloadKey>,
+    /// Those among them that may move only until some time, or not more often than so.
+    limited: BTreeSet<WorkloadKey>,
+    well: BTreeMap<MemberName, Duration>,
+}
+
+impl Returns {
+    /// Takes over whose parts of one workload are with others.
+    pub(crate) fn note(&mut self, input: &ObserverInput<'_>, key: &WorkloadKey) {
+        self.away.remove(key);
+        self.rebalancing.remove(key);
+        self.limited.remove(key);
+        let Some(workload) = input.state.workloads.get(key) else {
+            return;
+        };
+        if workload.rebalances() {
+            self.rebalancing.insert(key.clone());
+            let rules = &workload.spec.placement;
+            if rules.rebalance_until.is_some() || rules.moves_per_hour.is_some() {
+                self.limited.insert(key.clone());
+            }
+        }
+        let rows = input.state.placements.of(key);
+        let gone = rows.filter_map(|(_, row)| row.reason.gone());
+        let away = gone.filter(|member| input.state.placements.get(key, member).is_none());
+        let away: BTreeSet<_> = away.cloned().collect();
+        if !away.is_empty() && workload.failback_after().is_some() {
+            self.away.insert(key.clone(), away);
+        }
+    }
+
+    /// Adds what follows by now.
+    pub(crate) fn judge(&mut self, input: &ObserverInput<'_>, observations: &mut Observations) {
+        let all = input.state.members.keys();
+        let all = all.filter(|_| !self.rebalancing.is_empty());
+        let awaited: BTreeSet<_> = self.away.values().flatten().chain(all).collect();
+        self.well.retain(|name, _| awaited.contains(name));
+        for name in awaited {
+            if is_well(input, name) {
+                self.well.entry(name.clone()).or_insert(input.now);
+            } else {
+                self.well.remove(name);
+            }
+        }
+        if !self.rebalancing.is_empty() {
+            let since = self.well.iter();
+            let settled =
+                since.filter(|(_, since)| input.now.saturating_sub(**since) >= FAILBACK_AFTER);
+            settled.for_each(|(name, _)| observations.settle(name));
+        }
+        for key in &self.limited {
+            let Some(workload) = input.state.workloads.get(key) else {
+                continue;
+            };
+            let rules = &workload.spec.placement;
+            let about = observations.of_mut(key);
+            about.rebalance_requested = rules.rebalance_until.is_some_and(|it| input.time < it);
+            about.moves_left = rules
+                .moves_per_hour
+                .map(|most| most.saturating_sub(moved(input.state.decisions(key), input.time)));
+        }
+        for (key, members) in &self.away {
+            let workload = input.state.workloads.get(key);
+            let Some(after) = workload.and_then(Workload::failback_after) else {
+                continue;
+            };
+            let is_due = |name: &&MemberName| {
+                let since = self.well.get(*name);
+                since.is_some_and(|since| input.now.saturating_sub(*since) >= after)
+            };
+            for name in members.iter().filter(is_due) {
+                observations.of_mut(key).give_back(name);
+            }
+        }
+    }
+}
+
+/// How many replicas moved for evenness in the hour before `time`, in seconds since 1970. Only the last decisions are known: if all of them
+/// are younger than an hour, there may have been any number.
+fn moved(decisions: &[Decision], time: i64) -> u32 {
+    let since = u64::try_from(time.saturating_sub(HOUR)).unwrap_or(0) * 1_000;
+    let recent = decisions.iter().filter(|it| it.time_ms > since);
+    if recent.clone().count() >= MAX_DECISIONS {
+        return u32::MAX;
+    }
+    let total = |share: &Option<Share>| share.as_ref().map_or(0, Share::total);
+    let moved = recent
+        .filter(|it| matches!(&it.reason, Reason::MemberFree { member } if *member == it.member));
+    let more = moved.map(|it| total(&it.to).saturating_sub(total(&it.from)));
+    more.fold(0, u32::saturating_add)
+}
+
+fn is_well(input: &ObserverInput<'_>, name: &MemberName) -> bool {
+    let member = input.state.members.get(name);
+    let takes = member.is_some_and(|member| {
+        member.lease.is_held() && member.attributes.scheduling == Scheduling::Enabled
+    });
+    takes && !input.unsure.contains(name)
+}

@@ -1,0 +1,41 @@
+//! How many replicas workloads have by the time of day: what `placement.replicasAt` says by the leader's clock.
+
+use std::collections::BTreeMap;
+
+use super::{input::ObserverInput, observations::Observations};
+use crate::{
+    id::{Generation, WorkloadKey},
+    workload::Slot,
+};
+
+/// The workloads with a timetable, each with what it said last.
+#[derive(Debug, Default)]
+pub(crate) struct Timetables(BTreeMap<WorkloadKey, (Generation, Option<Slot>)>);
+
+impl Timetables {
+    /// Takes over whether a workload has one.
+    pub(crate) fn note(&mut self, input: &ObserverInput<'_>, key: &WorkloadKey) {
+        let known = self.0.remove(key);
+        let workload = input.state.workloads.get(key);
+        if let Some(workload) = workload.filter(|it| !it.spec.placement.replicas_at.is_empty()) {
+            let known = known.filter(|(generation, _)| *generation == workload.generation);
+            let known = known.unwrap_or((workload.generation, None));
+            self.0.insert(key.clone(), known);
+        }
+    }
+
+    /// Adds what holds by now. Reads a timetable only when it is new, its next time has come, or the clock was set back.
+    pub(crate) fn judge(&mut self, input: &ObserverInput<'_>, observations: &mut Observations) {
+        for (key, (_, known)) in &mut self.0 {
+            let Some(workload) = input.state.workloads.get(key) else {
+                continue;
+            };
+            let holds = known.filter(|slot| (slot.from..slot.until).contains(&input.time));
+            let slot = holds.unwrap_or_else(|| workload.spec.slot_at(input.time));
+            *known = Some(slot);
+            if slot.replicas.is_some() {
+                observations.of_mut(key).wanted = slot.replicas;
+            }
+        }
+    }
+}

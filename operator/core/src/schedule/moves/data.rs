@@ -1,0 +1,327 @@
+//! Chooses the primary and the followers of a workload with `spec.data`. A primary moves only to a member that has its data.
+
+use std::{cmp::Reverse, time::Duration};
+
+use super::{
+    desired::{Desired, DesiredShares, Selection},
+    modes, reasons, standby,
+};
+use crate::{
+    command::PlacementChange,
+    data::{CopyReport, Lineage, lost_writes},
+    grant::consent,
+    id::MemberName,
+    jurisdiction::allows,
+    reason::Reason,
+    schedule::{
+        context::WorkloadContext,
+        eligible::{endpoints::grants_gateway, filter::DRAINED},
+        share::ranking,
+    },
+    slice::PlacementPhase,
+    workload::DataRules,
+};
+
+/// The exclusions that forbid no copy in a member, and usually pass.
+const PASSING: [&str; 5] = ["LeaseNotHeld", "Cordoned", DRAINED, "Tainted", "NoKey"];
+
+/// The desired for the primary, and why it is not placed as it should be.
+pub(crate) fn primary(context: &WorkloadContext<'_>, rules: &DataRules) -> Selection {
+    let Some(lineage) = context.view.state.lineage(context.key) else {
+        return first_primary(context);
+    };
+    let source = &lineage.source;
+    let is_placed = context.placed.contains_key(source);
+    if context.may_host(source) && (is_placed || !context.view.is_unresponsive(source)) {
+        return start(context, source, Reason::WorkloadChanged);
+    }
+    let is_standby = context.is_standby(source);
+    match context.view.holds_lease(source) {
+        true if is_placed => demote(context, lineage, rules),
+        true if is_standby => hand_over(context, source),
+        true | false => fail_over(context, lineage, rules),
+    }
+}
+
+/// Prefers a member that followers can reach.
+fn first_primary(context: &WorkloadContext<'_>) -> Selection {
+    let callable = ranking::best(context, 1, |name| could_hold_copy(context, name));
+    match callable.first() {
+        Some(name) if context.view.state.removals.of(context.key).next().is_none() => {
+            start(context, name, Reason::FirstPlacement)
+        }
+        Some(_) | None => modes::single(context),
+    }
+}
+
+fn start(context: &WorkloadContext<'_>, member: &MemberName, reason: Reason) -> Selection {
+    let other = context.view.state.may_run_elsewhere(context.key, member);
+    if let Some(other) = other.filter(|_| !context.placed.contains_key(member)) {
+        let waits = format!("waiting to be certain that its former primary in {other} has stopped");
+        return (DesiredShares::new(), Some(waits));
+    }
+    let wanted = Desired::run(context.counts.clone(), reason);
+    ([(member.clone(), wanted)].into(), None)
+}
+
+/// Stops a primary that has to leave its member, if it can serve a follower that is ready to take over.
+fn demote(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -> Selection {
+    let (source, successors) = (&lineage.source, successors(context));
+    let accepts = accepts_specification(context, source);
+    if accepts == Some(true) && successors.iter().any(|(_, copy)| copy.is_current) {
+        let wanted = Desired::stop(reasons::for_leaving(context, source));
+        let waits = format!("{source} hands its data over");
+        return ([(source.clone(), wanted)].into(), Some(waits));
+    }
+    if accepts != Some(false) {
+        let waits = format!("its data stays in {source} until a follower has a current copy");
+        return (DesiredShares::new(), Some(waits));
+    }
+    let after_ms = successors.first().and_then(|(_, copy)| copy.as_of_ms);
+    let waits = format!(
+        "{source} refuses the workload, so it cannot hand its data over: remove the cause and drain it, or {}",
+        how_to_accept(context, after_ms)
+    );
+    let member = source.clone();
+    let removal =
+        (accepts_loss(context, lineage, rules) && successor(context).is_some()).then(|| {
+            (
+                source.clone(),
+                Desired::stop(Reason::DataLost { member, after_ms }),
+            )
+        });
+    (removal.into_iter().collect(), Some(waits))
+}
+
+/// Starts the first follower that has all writes. Returns to the source if no follower keeps up.
+fn hand_over(context: &WorkloadContext<'_>, source: &MemberName) -> Selection {
+    let (successors, handover) = (
+        successors(context),
+        context.view.state.handover(context.key),
+    );
+    let mut copies = successors.iter();
+    if let Some((name, _)) =
+        copies.find(|(_, it)| handover.is_some() && it.complete_for == handover)
+    {
+        return start(context, name, reasons::for_leaving(context, source));
+    }
+    let is_stalled = successors.iter().all(|(_, copy)| !copy.is_current);
+    if is_stalled && may_hold_data(context, source) {
+        return start(context, source, Reason::WorkloadChanged);
+    }
+    let step = match handover {
+        Some(_) => "a follower has copied its last writes",
+        None => "it has stopped taking writes",
+    };
+    let waits = format!("{source} hands its data over: waiting until {step}");
+    (DesiredShares::new(), Some(waits))
+}
+
+/// Replaces a lost source by the newest copy, if that is within `maxLoss` or the user accepts the loss.
+fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -> Selection {
+    let (source, successors) = (&lineage.source, successors(context));
+    let newest = successors.first();
+    if let Some(name) = blocked_follower(context).filter(|_| newest.is_none()) {
+        let waits = format!(
+            "{source} is lost, and {name} has a copy but is cordoned, tainted, silent or full: let it take over"
+        );
+        return (DesiredShares::new(), Some(waits));
+    }
+    let after_ms = newest.and_then(|(_, copy)| copy.as_of_ms);
+    let lost_ms = context.view.state.source_lost_ms(lineage);
+    let lag = after_ms.map(|it| Duration::from_millis(lost_ms.saturating_sub(it)));
+    let is_accepted = accepts_loss(context, lineage, rules);
+    if !is_accepted && lag.is_none_or(|lag| lag > rules.max_loss()) {
+        let copy = match newest.zip(lag) {
+            Some(((name, _), lag)) => {
+                let (behind, most) = (lag.as_secs(), rules.max_loss().as_secs());
+                format!(
+                    "the copy in {name} is {behind} s behind, more than `data.maxLoss` of {most} s"
+                )
+            }
+            None => "no follower reports a copy".to_owned(),
+        };
+        let accept = how_to_accept(context, after_ms);
+        let waits = format!("{source} is lost, and {copy}: wait for {source}, or {accept}");
+        return (DesiredShares::new(), Some(waits));
+    }
+    let Some(successor) = successor(context) else {
+        return (DesiredShares::new(), Some(reasons::no_host(context)));
+    };
+    let member = source.clone();
+    let (mut desired, waits) = start(context, successor, Reason::DataLost { member, after_ms });
+    if context.placed.contains_key(source) {
+        desired.insert(
+            source.clone(),
+            Desired::stop(reasons::for_leaving(context, source)),
+        );
+    }
+    (desired, waits)
+}
+
+/// The rows that add and remove followers, and whether there are too few. A follower goes only when others have current copies, or when
+/// its member may not hold the data.
+pub(crate) fn follower_rows(
+    context: &WorkloadContext<'_>,
+    desired: &DesiredShares,
+) -> (Vec<PlacementChange>, bool) {
+    let wanted = standby::wanted(context);
+    let mut usable: Vec<_> = followers(context)
+        .filter(|it| context.may_host(it))
+        .collect();
+    let missing = wanted.saturating_sub(usable.len());
+    let Some(primary) = context
+        .placed
+        .keys()
+        .next()
+        .filter(|_| !moves(context, desired))
+    else {
+        return (Vec::new(), missing > 0);
+    };
+    usable.retain(|name| copy_in(context, name).is_some_and(|it| it.is_current));
+    let kept = usable
+        .get(..wanted)
+        .filter(|_| context.view.holds_lease(primary));
+    let surplus = context
+        .standbys()
+        .filter(|name| !context.view.state.keeps_data_in(context.key, name))
+        .filter(|name| {
+            forbids_copy(context, name)
+                || context.verdicts.refusing.contains_key(*name)
+                || kept.is_some_and(|kept| !kept.contains(name))
+        });
+    let mut rows: Vec<_> = surplus
+        .filter_map(|name| standby::row(context, name, false))
+        .collect();
+    // A first copy from a primary that does not answer yet would fail, and be retried slowly.
+    let is_serving =
+        context.view.is_reported_ready(context.key, primary) && has_gateway(context, primary);
+    if missing > 0 && is_serving {
+        let is_new =
+            |name: &MemberName| !context.is_standby(name) && could_hold_copy(context, name);
+        let new = standby::best_apart(context, &[primary].into(), missing, is_new);
+        rows.extend(
+            new.iter()
+                .filter_map(|name| standby::row(context, name, true)),
+        );
+    }
+    (rows, missing > 0)
+}
+
+fn moves(context: &WorkloadContext<'_>, desired: &DesiredShares) -> bool {
+    desired
+        .iter()
+        .any(|(name, wanted)| wanted.share.is_some() != context.placed.contains_key(name))
+}
+
+fn followers<'a>(context: &'a WorkloadContext<'_>) -> impl Iterator<Item = &'a MemberName> {
+    let lineage = context.view.state.lineage(context.key);
+    context
+        .standbys()
+        .filter(move |name| lineage.is_none_or(|it| !it.has_own_writes(name)))
+}
+
+/// Whether the primary has applied the current specification; `None` until it reports on it.
+fn accepts_specification(context: &WorkloadContext<'_>, primary: &MemberName) -> Option<bool> {
+    let Some(reports) = context.view.soft.reports else {
+        return Some(true);
+    };
+    let (report, row) = reports
+        .get(context.key, primary)
+        .zip(context.placed.get(primary))?;
+    let is_current = report.is_about(row.epoch, context.workload.generation);
+    is_current.then_some(report.phase != PlacementPhase::Refused)
+}
+
+fn accepts_loss(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -> bool {
+    let source = context.view.member(&lineage.source);
+    source.is_some_and(|it| rules.accept_loss == Some(lineage.epoch_under(it.lease.epoch())))
+}
+
+fn how_to_accept(context: &WorkloadContext<'_>, after_ms: Option<u64>) -> String {
+    let (namespace, name, lost) = (
+        &context.key.namespace,
+        &context.key.name,
+        lost_writes(after_ms),
+    );
+    format!("accept that {lost} with `kubectl hanse accept-loss {namespace}/{name}`")
+}
+
+/// The member to start after a loss. A follower without a report may still have a copy.
+fn successor<'a>(context: &'a WorkloadContext<'_>) -> Option<&'a MemberName> {
+    let newest = successors(context).first().map(|(name, _)| *name);
+    if newest.is_some() || blocked_follower(context).is_some() {
+        return newest;
+    }
+    followers(context)
+        .find(|name| context.may_host(name))
+        .or_else(|| context.shortlist.first())
+}
+
+/// A living follower with a copy. While there is no successor, it cannot take over.
+fn blocked_follower<'a>(context: &'a WorkloadContext<'_>) -> Option<&'a MemberName> {
+    followers(context)
+        .find(|name| context.view.holds_lease(name) && copy_in(context, name).is_some())
+}
+
+/// The followers that can take over, the newest copy first.
+fn successors<'a>(context: &'a WorkloadContext<'_>) -> Vec<(&'a MemberName, CopyReport)> {
+    let mut copies: Vec<_> = followers(context)
+        .filter(|name| context.may_host(name) && !context.view.is_unresponsive(name))
+        .filter(|name| context.has_room(name))
+        .filter_map(|name| Some((name, copy_in(context, name)?)))
+        .collect();
+    copies.sort_by_key(|(_, copy)| Reverse((copy.position, copy.as_of_ms)));
+    copies
+}
+
+/// The complete copy that a follower reports. A simulation has no reports, and supposes a copy without lag.
+fn copy_in(context: &WorkloadContext<'_>, name: &MemberName) -> Option<CopyReport> {
+    let Some(reports) = context.view.soft.reports else {
+        return Some(CopyReport {
+            as_of_ms: Some(context.view.state.time_ms),
+            is_current: true,
+            complete_for: context.view.state.handover(context.key),
+            ..CopyReport::default()
+        });
+    };
+    let report = reports.get(context.key, name)?;
+    let is_valid = context.view.state.prepared.get(context.key, name) == Some(&report.epoch)
+        && report.phase != PlacementPhase::Refused;
+    let copy = report.copy.as_deref().filter(|it| it.as_of_ms.is_some());
+    copy.filter(|_| is_valid).cloned()
+}
+
+fn forbids_copy(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    let exclusion = context.verdicts.excluded.get(name);
+    !may_hold_data(context, name) || exclusion.is_some_and(|it| !PASSING.contains(&it.reason))
+}
+
+/// Whether both owners and the domicile allow the data in a member. Its first exclusion may hide these.
+fn may_hold_data(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    let needs = context.candidates.needs();
+    context.view.member(name).is_some_and(|member| {
+        needs.owners.allow(&needs.owner, &member.owner)
+            && allows(&needs.domicile, &member.attributes.jurisdiction)
+            && consent(&member.owner, &member.grants, context.key, &needs.kinds).is_ok()
+    })
+}
+
+/// Whether a member could start the workload now, and serve its followers.
+fn could_hold_copy(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    !context.placed.contains_key(name)
+        && context.may_host(name)
+        && standby::could_start(context, name)
+        && !context.view.is_unresponsive(name)
+        && has_gateway(context, name)
+}
+
+fn has_gateway(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    context.view.member(name).is_some_and(|member| {
+        let is_callable = member
+            .gateway
+            .as_ref()
+            .is_some_and(|it| it.address.is_some());
+        is_callable && grants_gateway(member, context.key, &context.candidates.needs().kinds)
+    })
+}
