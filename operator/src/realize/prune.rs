@@ -15,20 +15,6 @@ use super::{
     remove::{Terms, remove},
 };
 
-/// The kinds that would act twice beside their successors, or hold them up.
-const PRUNED_AT_ONCE: [&str; 10] = [
-    "CronJob",
-    "HorizontalPodAutoscaler",
-    "Job",
-    "LimitRange",
-    "MutatingWebhookConfiguration",
-    "PodDisruptionBudget",
-    "ResourceQuota",
-    "ScaledJob",
-    "ScaledObject",
-    "ValidatingWebhookConfiguration",
-];
-
 /// The kinds that stay while a pod refers to them.
 const USED_BY_PODS: [&str; 3] = ["ConfigMap", "Secret", "ServiceAccount"];
 
@@ -103,7 +89,7 @@ impl Round<'_> {
             !is_applied
                 && !self.host.live.is_of(&it.id, self.key())
                 && (it.id.group_kind().pod_pointer().is_some()
-                    || PRUNED_AT_ONCE.contains(&it.id.kind.as_str()))
+                    || it.id.group_kind().is_pruned_at_once())
         };
         if leftovers.is_empty() || objects.iter().any(is_missing) {
             return;
@@ -175,7 +161,7 @@ impl Round<'_> {
                 || self.verified.is_idle()
                 || shares_claim
                 || has_host_ports);
-        if must_stop || PRUNED_AT_ONCE.contains(&id.kind.as_str()) || self.host.live.is_gone(id) {
+        if must_stop || id.group_kind().is_pruned_at_once() || self.host.live.is_gone(id) {
             return None;
         }
         if unready.is_some()

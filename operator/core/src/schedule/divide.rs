@@ -14,10 +14,10 @@ const UNIT: u64 = MAX_WEIGHT as u64 * MAX_WEIGHT as u64;
 /// Divides `total` replicas over `hosts`, which hold `current` of them now, have room for `most`, which is at least that, and
 /// should have as many as their `weight` says, from 1 to [`MAX_WEIGHT`].
 ///
-/// Hosts that hold some keep them; only the difference to `total` moves. What is missing goes one by one to the host that has the least for
-/// its weight, and what is too much leaves the host that has the most for it. Of equals, the earlier one is given to first and the later one
-/// is taken from first. A first division is that of the method of Sainte-Laguë; with equal weights it is even. What no host has room for is
-/// in no share. The cost does not depend on the size of `total`. Every host is in the answer, also with 0.
+/// Hosts keep their replicas; only the difference to `total` moves. Each missing replica goes to the host with the fewest for its weight,
+/// and each surplus replica leaves the host with the most. In a tie, earlier hosts gain first and lose last. A first division follows
+/// Sainte-Laguë. Replicas that fit on no host are in no share. The cost does not depend on `total`. Every host is in the result, also with
+/// 0.
 pub(super) fn divide<K: Ord + Clone>(
     total: u32,
     hosts: &[K],
@@ -56,12 +56,12 @@ impl Part {
         halves * UNIT / u64::from(self.weight)
     }
 
-    /// How full it is half way to one replica more: who is the least full gets the next.
+    /// Its fullness halfway to its next replica. The least full host gains first.
     fn before_next(&self) -> u64 {
         self.fullness(2 * u64::from(self.share) + 1)
     }
 
-    /// How full it was half way to its last replica: who was the fullest loses it first.
+    /// Its fullness halfway to its last replica. The fullest host loses first.
     fn before_last(&self) -> u64 {
         self.fullness((2 * u64::from(self.share)).saturating_sub(1))
     }
@@ -80,8 +80,8 @@ impl Part {
     }
 }
 
-/// Gives all of `total` to one host: the one that has most of it, or else the one with room for most, or else the first. The
-/// arguments and the answer are those of [`divide`].
+/// Gives all of `total` to one host: the host with the most replicas, or else the host with the most room, or else the first. Arguments and
+/// result are as for [`divide`].
 pub(super) fn together<K: Ord + Clone>(
     total: u32,
     hosts: &[K],

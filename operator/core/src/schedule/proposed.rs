@@ -1,8 +1,7 @@
 //! When a decision is proposed again that the ledger did not take over.
 //!
-//! The ledger refuses what breaks a rule, and skips rows of a plan that were decided on what no longer holds. What it refused once it
-//! may take later, without any change that the leader sees. Each proposal is an entry of the log, so the same decision is proposed again
-//! after a wait that doubles.
+//! The ledger refuses commands that break a rule, and skips rows that were planned on an outdated state. It may accept them later, without
+//! any change that the leader sees. Each proposal is a log entry, so the wait before each retry doubles.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a plan rests on besides the ledger.
+//! The inputs of a plan that are not in the ledger.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -7,19 +7,19 @@ use crate::{
     capacity::Capacities,
     id::{MemberName, NodeId},
     per_host::PerHost,
-    slice::PlacementReport,
+    report::PlacementReport,
 };
 
 static NOBODY: BTreeSet<MemberName> = BTreeSet::new();
 
 static NO_SEATS: BTreeSet<NodeId> = BTreeSet::new();
 
-/// What the planner knows besides the ledger: soft state of the leader.
+/// The leader's soft state, borrowed for one plan. It ends with the term.
 #[derive(Debug, Clone, Copy)]
 pub struct SoftState<'a> {
-    /// What was seen of hosts over time.
+    /// The conclusions from the behaviour of hosts over time.
     pub observations: &'a Observations,
-    /// The members that are silent though their leases run, and whose shares are to be placed elsewhere in addition.
+    /// The members that are silent while their leases run, and for which other members surge.
     pub silent: &'a BTreeSet<MemberName>,
     /// The members that have not been heard in this term: none of these shares goes there.
     pub unheard: &'a BTreeSet<MemberName>,
@@ -27,7 +27,7 @@ pub struct SoftState<'a> {
     pub capacities: &'a Capacities,
     /// How far hosts have come. `None`: all that is placed is taken to be ready.
     pub reports: Option<&'a PerHost<Arc<PlacementReport>>>,
-    /// The members whose API servers are down: what they reported is out of date.
+    /// The members whose API servers are down, so that their reports are stale.
     pub control_planes_down: &'a BTreeSet<MemberName>,
     /// The seats whose ledgers answer nothing, though their members may be heard: they do not count for the quorum.
     pub silent_voters: &'a BTreeSet<NodeId>,
@@ -51,7 +51,7 @@ impl<'a> SoftState<'a> {
         }
     }
 
-    /// What will be heard in the end, with these capacities: who is silent is heard again, and all that is placed is ready.
+    /// The soft state once all is calm, with these capacities: no member is silent, and all placements are ready.
     pub(super) fn settled(self, capacities: &'a Capacities) -> Self {
         Self {
             silent_voters: self.silent_voters,

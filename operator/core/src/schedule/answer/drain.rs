@@ -8,8 +8,8 @@ use super::alone;
 use crate::{
     command::{PlacementChange, Scheduling},
     id::{MemberName, WorkloadKey},
+    report::{PlacementPhase, PlacementReport},
     schedule::{eligible::rooms::Rooms, planner::Planner, soft_state::SoftState},
-    slice::{PlacementPhase, PlacementReport},
     state::State,
     workload::Mode,
 };
@@ -21,9 +21,9 @@ const MAX_LISTED: usize = 100;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Drain {
-    /// What the ledger has of it: it is drained only if this says so.
+    /// The member's `scheduling` in the ledger. A drain is under way only if it is `Drained`.
     pub scheduling: Scheduling,
-    /// What is left there, each with what it waits for. At most 100.
+    /// The remaining workloads, each with the reason for its wait. At most 100.
     pub left: BTreeMap<WorkloadKey, String>,
     /// How many others there are.
     pub more: usize,
@@ -61,7 +61,7 @@ fn stopping(report: Option<&PlacementReport>) -> String {
     }
 }
 
-/// The first host that is not ready with what it has in addition while `member` is drained, or that no other copy is ready.
+/// The first host whose surge for `member` is not ready, or that no other copy is ready.
 fn waits_for<'a>(
     state: &State,
     key: &WorkloadKey,
@@ -94,7 +94,7 @@ fn waits_for<'a>(
     })
 }
 
-/// What keeps a workload on `member` where nothing is under way.
+/// Why a workload stays on `member` although no surge is under way.
 fn stays(state: &State, settled: SoftState<'_>, key: &WorkloadKey, member: &MemberName) -> String {
     let mut planner = Planner::default();
     let plan = planner.plan(&alone(state, key), settled);

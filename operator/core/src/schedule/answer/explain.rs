@@ -1,4 +1,4 @@
-//! Why a workload runs where it does and not elsewhere: every member's answer, computed when somebody asks.
+//! Explains a workload's placement member by member, on request.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ use crate::{
     workload::Share,
 };
 
-/// The members that an answer lists; the others are counted. Those that run the workload come first.
+/// The most members in an answer, hosts first. The rest are counted.
 const MAX_LISTED: usize = 1_000;
 
 /// Where a workload runs and why, member by member.
@@ -45,7 +45,7 @@ pub struct Explanation {
     /// The largest kind of failure domain of which it survives the loss of any one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survives: Option<FailureDomain>,
-    /// What stops it from surviving more.
+    /// The obstacle to surviving a larger failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap: Option<Gap>,
     /// At most 1,000 members.
@@ -54,35 +54,35 @@ pub struct Explanation {
     pub more: usize,
 }
 
-/// What one member has of a workload, or why it has nothing.
+/// A member's share of a workload, or why it has none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Verdict {
-    /// Whose member it is.
+    /// The member's owner.
     pub owner: OwnerName,
-    /// Whether that is the workload's owner: those members come first.
+    /// Whether that is the workload's owner, whose members come first.
     pub own: bool,
-    /// How many workloads it hosts. Of those that may host another, the one with fewer comes first.
+    /// The number of workloads that it hosts. Among equal candidates, the lower number wins.
     pub hosts: usize,
-    /// What the workload's preferences say of it, one after the other: the smaller, the better. It decides before `own` and `hosts` do.
+    /// Its rank by each preference; lower is better. It decides before `own` and `hosts`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preference: Vec<u64>,
     /// How well it meets these, from 0 to 100, if they have weights.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub score: Option<u64>,
-    /// What an hour of one replica costs there, if its owner says.
+    /// The hourly price of one replica, if the member has prices.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub price: Option<Price>,
-    /// What it runs, and why there.
+    /// Its share, and the reason for that placement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share: Option<(Share, String)>,
-    /// The first filter that rules it out, in CamelCase, and its words; `None` if it may host it.
+    /// The reason and the message of the first filter that excludes it; `None` if it may host the workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub excluded: Option<(String, String)>,
 }
 
 impl Explanation {
-    /// The same with what the workload would lack after a loss.
+    /// Adds the shortage that a drill found.
     #[must_use]
     pub fn with_shortage(self, shortage: Option<&Shortage>) -> Self {
         let (survives, gap) = with_shortage((self.survives, self.gap.as_ref()), shortage);
@@ -107,7 +107,7 @@ pub fn explain(state: &State, soft: SoftState<'_>, key: &WorkloadKey) -> Option<
     let names: Vec<_> = listed(state, key);
     let more = state.members.len() - names.len();
     let affinity = Affinity::of(state, key);
-    // One that knows this workload alone.
+    // A planner that knows only this workload.
     let mut planner = Planner::default();
     planner.plan(&alone(state, key), soft.settled(&capacities));
     let members = names.into_iter().map(|(name, member)| {
@@ -156,7 +156,7 @@ pub fn explain(state: &State, soft: SoftState<'_>, key: &WorkloadKey) -> Option<
     })
 }
 
-/// That a member which has nothing of it cannot run the least of it.
+/// The exclusion of a new host that lacks room for the smallest share.
 fn no_room(
     state: &State,
     key: &WorkloadKey,

@@ -1,4 +1,4 @@
-//! What would happen: the planner on a copy of the state in which something else is true.
+//! Simulations: the planner on a changed copy of the state.
 //!
 //! ```text
 //!  State ─► settled: what is due anyway ─┬─► change it ─► plan, apply, confirm, until nothing is left to plan ─┐
@@ -7,8 +7,8 @@
 //!
 //! In `simulate/`: `world`, the copy and its planner; `outcome`, how it ends; `drill`, the loss of every failure domain in turn.
 //!
-//! A copy of the state costs nothing, and nothing here reaches the ledger. The end of a failover is shown, not the way to it: a member
-//! that is lost has certainly stopped, and every other one has removed what it should.
+//! A copy of the state is cheap, and nothing here reaches the ledger. A simulation shows the end of a failover: lost members have stopped,
+//! and all other members have completed their removals.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -55,7 +55,7 @@ const MAX_LISTED: usize = 500;
 pub enum Change {
     /// All members of one failure domain are lost.
     Lose {
-        /// Which kind.
+        /// The kind of domain.
         domain: FailureDomain,
         /// The member, the region (of any provider), the provider or the owner.
         name: String,
@@ -64,18 +64,18 @@ pub enum Change {
     Add {
         /// Its name.
         name: MemberName,
-        /// Whose it is.
+        /// Its owner.
         owner: OwnerName,
-        /// What its owner writes about it.
+        /// Its labels, region and other attributes.
         attributes: Attributes,
-        /// What it lets others run there.
+        /// Its grants to other owners.
         grants: Vec<Grant>,
     },
     /// A workload is put or edited.
     Put {
-        /// Which.
+        /// Its key.
         key: WorkloadKey,
-        /// What it asks for.
+        /// Its specification.
         spec: Box<WorkloadSpec>,
     },
 }
@@ -95,7 +95,7 @@ pub enum SimulateError {
     Refused { key: WorkloadKey, reason: Rejection },
 }
 
-/// What would change for the workloads of one owner.
+/// The effect of some changes on the workloads of one owner.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Simulation {
@@ -106,7 +106,7 @@ pub struct Simulation {
     pub no_quorum: Option<Gap>,
     /// The workloads that run elsewhere, do not run, or survive or cost something else than before, at most 500.
     pub workloads: BTreeMap<WorkloadKey, Difference>,
-    /// What an hour of all these costs: before, and then; without those of which one of both is not known.
+    /// The hourly price of these workloads before and after. A workload counts only if both its prices are known.
     #[serde(default)]
     pub price: (Price, Price),
     /// How many others of this owner there are.
@@ -117,27 +117,27 @@ pub struct Simulation {
     pub failing: usize,
 }
 
-/// What would change for one workload.
+/// The effect on one workload.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Difference {
     /// The members that run another share of it: before, and then.
     pub moves: BTreeMap<MemberName, Move>,
-    /// Replicas that nobody would run.
+    /// Replicas that no member would run.
     pub missing: u32,
     /// Why it is not wholly placed, with the members that are ruled out as far as they are named.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unplaced: Option<String>,
-    /// What it survives: before, and then.
+    /// The largest failure that it survives, before and after.
     pub survives: (Option<FailureDomain>, Option<FailureDomain>),
-    /// What an hour of it costs: before, and then; each only if all its hosts say what they cost.
+    /// Its hourly price before and after; `None` if a host has no prices.
     #[serde(default)]
     pub price: (Option<Price>, Option<Price>),
     /// Whether it would not run as it should, and does now.
     pub fails: bool,
 }
 
-/// What a member runs of a workload.
+/// A member's share of a workload, before and after.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Move {
@@ -168,7 +168,7 @@ pub fn simulate(
     };
     let no_quorum = survival::too_few_voters(&world.state, soft.silent_voters);
     if no_quorum.is_some() {
-        // Nobody applies this plan; what it finds holds.
+        // No quorum applies this plan, but its findings hold.
         world.plan(soft);
     } else {
         world.settle(soft);
@@ -190,8 +190,7 @@ pub fn simulate(
     Ok(simulation)
 }
 
-/// What the ledger has once this workload was put at `home` and its hosts are found, and why it is not wholly placed. Other
-/// workloads stay where they are.
+/// The state after this workload is put at `home` and placed, and why it is not fully placed. Other workloads do not move.
 pub(crate) fn suppose_put(
     state: &State,
     soft: SoftState<'_>,
@@ -216,7 +215,7 @@ pub(crate) fn suppose_put(
     Ok((world.state, unplaced))
 }
 
-/// What was seen, with the timetables of the workloads that are put.
+/// The observations, with the timetables of the new workloads.
 fn observations_after(changes: &[Change], soft: SoftState<'_>) -> Observations {
     let mut observations = soft.observations.clone();
     for change in changes {

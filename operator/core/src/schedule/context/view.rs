@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use crate::{
     id::{MemberName, WorkloadKey},
+    report::PlacementPhase,
     schedule::{
         eligible::{load::LoadOrder, rooms::Rooms},
         soft_state::SoftState,
     },
-    slice::PlacementPhase,
     state::{Lease, Member, State},
 };
 

@@ -1,8 +1,7 @@
 //! Workloads that run beside others or keep away from them (`placement.together`, `placement.apart`).
 //!
-//! The workload that names another one gives way: the other one is placed as if it were alone. Where workloads name each other, directly or
-//! in a circle, those that come later by name give way, whichever of two names the other. So the first of them stays where it is, and the
-//! others come to rest after it.
+//! The workload with the rule gives way, and the named workload is placed as if it were alone. If workloads name each other in a cycle,
+//! later names give way, whichever workload has the rule. So the first stays, and the rest settle after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,16 +12,16 @@ use crate::{
     workload::{Mode, PlacementRules},
 };
 
-/// The reason against a member that does not run what the workload is to run beside.
+/// The exclusion reason for `placement.together`.
 pub(crate) const NOT_TOGETHER: &str = "NotTogether";
 
-/// The reason against a member that runs what the workload is to keep away from.
+/// The exclusion reason for `placement.apart`.
 const NOT_APART: &str = "NotApart";
 
-/// The most workloads that are looked at to find a circle. Those of a larger one may all wait for each other.
+/// The most workloads visited in the search for a cycle. The workloads of a larger cycle may all wait for each other.
 const MAX_CIRCLE: usize = 64;
 
-/// What the places of other workloads say of those of one.
+/// The limits that the placements of other workloads set for one workload.
 pub(crate) struct Affinity<'a> {
     state: &'a State,
     key: &'a WorkloadKey,
@@ -71,7 +70,7 @@ impl<'a> Affinity<'a> {
         Some(affinity)
     }
 
-    /// What is against a member because of other workloads, if anything is.
+    /// The exclusion of a member because of other workloads.
     pub(crate) fn objection(&self, member: &MemberName) -> Option<Exclusion> {
         let placements = &self.state.placements;
         let is_placed = placements.get(self.key, member).is_some();
@@ -111,7 +110,7 @@ fn neighbour(key: &WorkloadKey, name: &ObjectName) -> WorkloadKey {
     }
 }
 
-/// The workload itself and those that it names, directly or through others.
+/// The workload itself and the workloads that it names, directly or transitively.
 pub(crate) fn leading(state: &State, key: &WorkloadKey) -> BTreeSet<WorkloadKey> {
     let names = Neighbours { state, key }.reached_by(&key.name);
     let names = names.into_iter().map(|name| neighbour(key, name));
@@ -122,7 +121,7 @@ pub(crate) fn leading(state: &State, key: &WorkloadKey) -> BTreeSet<WorkloadKey>
     names.chain(main).chain([key.clone()]).collect()
 }
 
-/// The workloads of one namespace, and whom they name.
+/// The affinities among the workloads of one namespace.
 struct Neighbours<'a> {
     state: &'a State,
     key: &'a WorkloadKey,
@@ -162,14 +161,14 @@ impl<'a> Neighbours<'a> {
 /// Which workloads depend on where others run.
 #[derive(Debug, Default)]
 pub(crate) struct Dependents {
-    /// Whom each names.
+    /// The workloads that each workload names.
     names: BTreeMap<WorkloadKey, BTreeSet<WorkloadKey>>,
-    /// Who names each.
+    /// The inverse of `names`.
     named: BTreeMap<WorkloadKey, BTreeSet<WorkloadKey>>,
 }
 
 impl Dependents {
-    /// Takes over what a workload is by now; `None` if there is none any more.
+    /// Indexes the current version of a workload; `None` if it is gone.
     pub(crate) fn sync(&mut self, key: &WorkloadKey, workload: Option<&Workload>) {
         for name in self.names.remove(key).unwrap_or_default() {
             if let Some(followers) = self.named.get_mut(&name) {

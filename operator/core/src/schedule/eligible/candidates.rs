@@ -20,26 +20,26 @@ use crate::{
     state::{Member, State},
 };
 
-/// What the filters say of each member about a workload of which it has nothing and owes nothing.
+/// The filters' result for each member, for a workload that the member neither hosts nor still removes.
 #[derive(Debug)]
 pub(crate) struct Candidates {
     needs: Needs,
     condition: Option<Condition>,
-    /// A workload with these needs, for the filters' words.
+    /// A workload with these needs, for the filters' messages.
     example: WorkloadKey,
-    /// Those that may host them: members of the workloads' owner, and others.
+    /// The candidates of the workloads' owner, and the candidates of other owners.
     own: BTreeSet<MemberName>,
     guests: BTreeSet<MemberName>,
     /// The others, by the reason of the first filter against them.
     excluded: BTreeMap<&'static str, BTreeSet<MemberName>>,
     pub(crate) findings: Arc<Findings>,
-    /// What a replica costs where it costs least, if that matters.
+    /// The lowest price of a replica among the candidates, if a rule uses prices.
     cheapest: Option<Price>,
-    /// What the quorum survives.
+    /// The failures that the quorum survives.
     quorum: Arc<Survival>,
     /// How many workloads have these needs.
     pub(crate) workloads: usize,
-    /// Those whose plan may be another when any member becomes a candidate or ceases to be one.
+    /// The workloads whose plan may change when any member becomes a candidate or ceases to be one.
     pub(crate) dependents: BTreeSet<WorkloadKey>,
 }
 
@@ -98,7 +98,7 @@ impl Candidates {
         self.excluded.iter().map(|(reason, names)| (*reason, names))
     }
 
-    /// What the filter says against a member, which is no candidate.
+    /// The filter's message about an excluded member.
     pub(crate) fn message(&self, name: &MemberName, member: &Member) -> String {
         let exclusion = self.objection(name, member, &CelSubjects::default());
         exclusion.map_or_else(String::new, |exclusion| exclusion.message)
@@ -118,7 +118,7 @@ impl Candidates {
         first
     }
 
-    /// What the preferences of these workloads say of a member that has `images`: the smaller, the better.
+    /// The rank of a member that has `images` by each preference; lower is better.
     pub(crate) fn preference(
         &self,
         name: &MemberName,
@@ -129,7 +129,7 @@ impl Candidates {
         self.needs.preference(name, member, images, cheapest)
     }
 
-    /// Takes over what `member` is by now, and was before. Returns whether that matters; then [`Candidates::conclude`] must follow.
+    /// Filters a changed member again. If it returns true, [`Candidates::conclude`] must follow.
     pub(crate) fn update(
         &mut self,
         name: &MemberName,
@@ -149,7 +149,7 @@ impl Candidates {
                 self.has(name) && before.is_some_and(same)
             }
             Some(exclusion) => {
-                // The reason before is known, and the words are not. They matter only where the reason is the same.
+                // The old message is not stored. It matters only if the reason is unchanged.
                 let same = |before| self.objection(name, before, old_subjects) == objection;
                 let names = self.excluded.get(exclusion.reason);
                 names.is_some_and(|names| names.contains(name)) && before.is_some_and(same)
@@ -168,7 +168,7 @@ impl Candidates {
         true
     }
 
-    /// Adds a member to the candidates, or to those that this reason excludes.
+    /// Adds a member to the candidates, or to the members excluded for this reason.
     fn enter(&mut self, name: &MemberName, member: &Member, excluded: Option<&'static str>) {
         let names = match excluded {
             Some(reason) => self.excluded.entry(reason).or_default(),
@@ -178,7 +178,7 @@ impl Candidates {
         names.insert(name.clone());
     }
 
-    /// What follows for all workloads of these needs.
+    /// Recomputes the shared findings and the lowest price.
     pub(crate) fn conclude(
         &mut self,
         state: &State,
@@ -205,7 +205,7 @@ impl Candidates {
         self.findings = Arc::new(self.findings_for(excluded, &members));
     }
 
-    /// What to say of workloads that may run on these members.
+    /// The findings for workloads that may run on `hosts`.
     pub(crate) fn findings_for(
         &self,
         excluded: Exclusions,

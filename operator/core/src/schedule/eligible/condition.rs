@@ -1,4 +1,4 @@
-//! What a workload asks of members in an expression of CEL.
+//! The CEL expression `placement.require.cel`, evaluated for a member.
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
@@ -22,7 +22,7 @@ impl Condition {
         Some(Self(Expression::about(MEMBER, text)))
     }
 
-    /// What is wrong with the member that `subject` is about.
+    /// Why the member behind `subject` does not satisfy the expression.
     pub(crate) fn objection(&self, subject: &Subject) -> Option<String> {
         let expression = match &self.0 {
             Ok(expression) => expression,
@@ -36,7 +36,7 @@ impl Condition {
     }
 }
 
-/// The fields are those of [`MEMBER_FIELDS`](crate::expression::MEMBER_FIELDS).
+/// Has the fields in [`MEMBER_FIELDS`](crate::expression::MEMBER_FIELDS).
 fn subject(name: &MemberName, member: &Member) -> Subject {
     let about = &member.attributes;
     Subject::from(&json!({
@@ -50,8 +50,7 @@ fn subject(name: &MemberName, member: &Member) -> Subject {
     }))
 }
 
-/// What conditions are evaluated about: the members of one state, each converted when the first condition asks about it, and once for
-/// all workloads.
+/// The members of one state as CEL values. Each is converted on first use, once for all workloads.
 #[derive(Default)]
 pub(crate) struct CelSubjects(RefCell<BTreeMap<MemberName, Rc<Subject>>>);
 

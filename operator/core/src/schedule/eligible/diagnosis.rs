@@ -1,4 +1,4 @@
-//! What the planner found: which members are excluded and why, and which failures a workload survives.
+//! The planner's findings: the excluded members with their reasons, and the failures that a workload survives.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -36,7 +36,7 @@ impl Exclusion {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Excluded {
-    /// How many.
+    /// Their number.
     pub members: usize,
     /// The first three by name, each with a sentence that a person can act on.
     pub named: BTreeMap<MemberName, String>,
@@ -70,7 +70,7 @@ impl Exclusions {
         self.0.values().map(|excluded| excluded.members).sum()
     }
 
-    /// Those that are named, each with reason and message, by name.
+    /// The named members, each with reason and message.
     #[must_use]
     pub fn named(&self) -> BTreeMap<&MemberName, (&str, &str)> {
         let reasons = self.0.iter();
@@ -82,7 +82,7 @@ impl Exclusions {
     }
 }
 
-/// What the planner found about where workloads with the same needs can run.
+/// The findings that workloads with the same needs share.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Findings {
@@ -90,12 +90,12 @@ pub struct Findings {
     pub excluded: Exclusions,
     /// The largest kind of failure domain of which a workload survives the loss of any one; `None` if not even that of a cluster.
     pub survives: Option<FailureDomain>,
-    /// What stops it from surviving the loss of a larger one; `None` if nothing does.
+    /// The obstacle to surviving the loss of a larger domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap: Option<Gap>,
 }
 
-/// What the planner found about one workload.
+/// The planner's findings about one workload.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Diagnosis {
@@ -107,7 +107,7 @@ pub struct Diagnosis {
     pub own: Option<Findings>,
     /// Why it is not (wholly) placed; `None` when it is.
     pub unplaced: Option<String>,
-    /// A Service without an endpoint in one of its hosts, in words.
+    /// The message about a Service without an endpoint in one of the hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_endpoint: Option<String>,
     /// How many replicas its timetable asks for, instead of `placement.replicas`.
@@ -118,7 +118,7 @@ pub struct Diagnosis {
     pub generation: Generation,
 }
 
-/// What was found about a workload, in these tables of a planner.
+/// The diagnosis of a workload and the findings that apply to it, from a planner's tables.
 pub(crate) fn found<'a>(
     diagnoses: &'a OrdMap<WorkloadKey, Diagnosis>,
     findings: &'a OrdMap<u64, Arc<Findings>>,

@@ -158,7 +158,7 @@ impl Endpoints {
             || beside_anchor.any(|share| !self.services.iter().all(|it| it.is_served_by(share)))
     }
 
-    /// The first Service that a host with replicas does not reach, in words.
+    /// The message about the first Service that a host with replicas does not reach.
     pub(crate) fn gap<'a>(
         &self,
         shares: impl IntoIterator<Item = (&'a MemberName, &'a Share)>,

@@ -18,23 +18,23 @@ use crate::{
     workload::Sealed,
 };
 
-/// What the filters look at.
+/// One workload and one member, as the filters see them.
 pub(crate) struct FilterInput<'a> {
     pub(crate) key: &'a WorkloadKey,
     pub(crate) needs: &'a Needs,
-    /// What these ask of members in an expression.
+    /// The compiled CEL expression of `needs`.
     pub(crate) condition: Option<&'a Condition>,
-    /// What that is evaluated about.
+    /// The cache of members as CEL values.
     pub(crate) subjects: &'a CelSubjects,
     pub(crate) name: &'a MemberName,
     pub(crate) member: &'a Member,
-    /// What is known of its part, if it runs it already.
+    /// Set if the member hosts the workload already.
     pub(crate) placed: Option<HostedShare>,
     /// Whether the member still has to remove an earlier workload of this name.
     pub(crate) owes: bool,
 }
 
-/// What a member already has of a workload.
+/// The state of a share that a member hosts.
 #[derive(Clone, Copy)]
 pub(crate) struct HostedShare {
     /// Whether the member has refused it for so long that it should leave.
@@ -61,21 +61,21 @@ type Filter = fn(&FilterInput<'_>) -> Option<Exclusion>;
 const CHAIN: &[Filter] = &[
     // Revoked: for good.
     not_revoked,
-    // Its lease is over: what it runs is not known.
+    // Its lease has ended, so its state is unknown.
     lease_held,
-    // What it has of an earlier workload of this name goes first.
+    // It must first remove an earlier workload of this name.
     name_is_free,
-    // Its owner wants nothing new there; what runs may stay, unless the owner drains it.
+    // It is cordoned: running shares stay, unless it is drained.
     not_cordoned,
-    // It has no taint that the workload does not tolerate; what runs stays, unless the taint says otherwise.
+    // The workload tolerates all its taints. Running shares stay under `NoSchedule`.
     taints_tolerated,
     // The tenant consents to its owner.
     owner_allowed,
-    // Its operator understands what the workload asks for.
+    // Its operator knows the workload's level.
     operator_knows,
     // Its owner grants this owner, namespace and all kinds.
     granted,
-    // The namespace that it makes for a guest lets the pods in; what runs was let in.
+    // The pods meet the pod security level of a guest namespace. Running pods were admitted.
     pods_admitted,
     // Its API server serves all kinds.
     kinds_served,
@@ -84,7 +84,7 @@ const CHAIN: &[Filter] = &[
     // It carries the labels asked for.
     labels_match,
     expressions_hold,
-    // What the workload asks of it in an expression is true.
+    // The workload's CEL expression is true for it.
     meets_condition,
     // It costs no more than the workload may.
     affordable,
@@ -202,7 +202,7 @@ fn pods_admitted(input: &FilterInput<'_>) -> Option<Exclusion> {
     ))
 }
 
-/// What runs where a kind is no longer served stays until its host refuses it: other objects of it may be well.
+/// A running share stays after a kind is no longer served, until its host refuses it: its other objects may be healthy.
 fn kinds_served(input: &FilterInput<'_>) -> Option<Exclusion> {
     let served = input.member.kinds.as_ref()?;
     if input.placed.is_some_and(|share| !share.is_refused) {

@@ -10,10 +10,9 @@ use crate::{
 /// Members by how many placements they have, then by name, so that the order is total and the same everywhere.
 type ByLoad = BTreeSet<(usize, MemberName)>;
 
-/// All members by load, and those of each owner.
+/// All members by load, and each owner's members by load.
 ///
-/// What a plan places counts at once, so that many workloads that come together do not all go to the member that had the
-/// fewest before.
+/// A plan's placements count at once, so that a batch of new workloads does not all go to the same member.
 #[derive(Debug, Default)]
 pub(crate) struct LoadOrder {
     load: BTreeMap<MemberName, (OwnerName, usize)>,
@@ -24,7 +23,7 @@ pub(crate) struct LoadOrder {
 }
 
 impl LoadOrder {
-    /// Takes over how many placements `member` has.
+    /// Recounts the placements of `member`.
     pub(crate) fn sync(&mut self, state: &State, member: &MemberName) {
         let Some(row) = state.members.get(member) else {
             return;
@@ -68,7 +67,7 @@ impl LoadOrder {
         self.planned.insert(member.clone());
     }
 
-    /// Forgets what the plan placed: from now on it is in the ledger, or it is not.
+    /// Resets the loads to the ledger's counts, whether or not the ledger accepts the plan.
     pub(crate) fn end_plan(&mut self, state: &State) {
         for member in std::mem::take(&mut self.planned) {
             self.sync(state, &member);
@@ -89,7 +88,7 @@ impl LoadOrder {
     ) -> Vec<MemberName> {
         let order = owner.map_or(Some(&self.all), |owner| self.owned.get(owner));
         let mut first = Vec::new();
-        // Where few members are among `members`, or those with a high load, it costs less to sort these.
+        // If `members` are few or heavily loaded, sorting them is cheaper.
         for (_, name) in order.into_iter().flatten().take(members.len()) {
             if first.len() >= count {
                 return first;

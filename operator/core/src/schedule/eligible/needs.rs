@@ -1,4 +1,4 @@
-//! What a workload needs of its hosts. Workloads with the same needs have the same candidates, and are filtered once.
+//! A workload's requirements of its hosts. Workloads with the same needs have the same candidates, and are filtered once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,16 +12,16 @@ use crate::{
     workload::{Broken, GroupKind, HostOwners, ImagePreference, Preference, VersionedKind},
 };
 
-/// Everything about a workload that the filters look at, besides what hosts have or owe of it.
+/// All facts about a workload that the filters read, except its placements and removals.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Needs {
     pub(crate) owner: OwnerName,
     pub(crate) namespace: Namespace,
     /// The kinds among the manifests.
     pub(crate) kinds: BTreeSet<GroupKind>,
-    /// Those that the workload does not define itself.
+    /// The kinds that the workload does not define itself, with their versions.
     pub(crate) needed: BTreeSet<VersionedKind>,
-    /// The placement's rules, without mode and counts: what a member must be.
+    /// The rules of `placement` that select members.
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) expressions: Vec<Expression>,
     pub(crate) tolerations: Vec<Toleration>,
@@ -32,13 +32,13 @@ pub(crate) struct Needs {
     pub(crate) cel: Option<String>,
     pub(crate) max_price: Option<Price>,
     pub(crate) prefer: Vec<Preference>,
-    /// What one replica is priced by, where that matters.
+    /// The resources of one replica, if a rule uses prices.
     pub(crate) priced: Option<Resources>,
     /// The images that its pods use, where that matters.
     pub(crate) images: BTreeSet<ImageNumber>,
     /// The rules for pods that its own break, in the namespace of a guest.
     pub(crate) broken_pod_security: Vec<Broken>,
-    /// What its operator must know.
+    /// The level that a host's operator must know.
     pub(crate) level: Level,
 }
 
@@ -73,7 +73,7 @@ impl Needs {
     }
 }
 
-/// What a member lacks that meets nothing of a preference.
+/// The penalty of a member that fails a preference entirely.
 const WHOLE: u64 = 1_000_000;
 
 /// How much `part` is of `all`, in parts of [`WHOLE`]; none is the whole of none.
@@ -88,13 +88,13 @@ impl Needs {
         !self.prefer.is_empty()
     }
 
-    /// What an hour of one replica costs in a member, where that matters and is known.
+    /// The hourly price of one replica in a member, if a rule uses prices and the member has them.
     pub(crate) fn price_in(&self, member: &Member) -> Option<Price> {
         member.attributes.prices.of(self.priced.as_ref()?)
     }
 
-    /// What each preference says of a member that has `images`: the smaller, the better. Of those with weights, what they say together.
-    /// `cheapest` is what a replica costs where it costs least.
+    /// The rank of a member that has `images` by each preference; lower is better. Weighted preferences give one combined rank. `cheapest`
+    /// is the lowest price of a replica among the candidates.
     pub(crate) fn preference(
         &self,
         name: &MemberName,

@@ -1,4 +1,4 @@
-//! How much room each member has: what it reported, less what was placed there since.
+//! The free capacity of each member: its last report, less the placements since.
 
 use std::{
     borrow::Cow,
@@ -22,19 +22,19 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct Rooms {
     reported: Capacities,
-    /// What was placed since, by member.
+    /// The placements since each member's report.
     recent: BTreeMap<MemberName, BTreeMap<WorkloadKey, Recent>>,
-    /// What is left of each.
+    /// Each member's reported room, less `recent`.
     left: BTreeMap<MemberName, Room>,
     /// The members whose room is to be computed again.
     stale: BTreeSet<MemberName>,
     /// The rooms that the current plan makes smaller.
     planned: BTreeMap<MemberName, Room>,
-    /// What others would leave to the workload that is planned now.
+    /// The rooms after a preemption for the workload that is being planned.
     lent: BTreeMap<MemberName, Room>,
 }
 
-/// What a member has of a workload that is not in its measure yet.
+/// A placement that its host's report does not cover yet.
 #[derive(Debug, PartialEq, Eq)]
 struct Recent {
     epoch: Epoch,
@@ -76,7 +76,7 @@ pub(crate) fn within<'a>(
 }
 
 impl Rooms {
-    /// Takes over what members report. Returns whether any has other images than before.
+    /// Records the members' capacities. Returns whether the images of any member changed.
     pub(crate) fn report(&mut self, state: &State, capacities: &Capacities) -> bool {
         let mut others = false;
         let before = std::mem::replace(&mut self.reported, capacities.clone());
@@ -96,7 +96,7 @@ impl Rooms {
                     let recent = self.recent.entry(name.clone()).or_default();
                     recent.retain(|_, recent| recent.epoch.0 > now);
                 }
-                // Another process measures there, which may not know all that the one before knew; or it matters now what is where.
+                // The operator restarted or its quotas changed: recount every placement there.
                 (_, Some(_)) => {
                     for key in state.placements.at(name) {
                         self.sync(state, key, name);
@@ -107,7 +107,7 @@ impl Rooms {
         others
     }
 
-    /// Takes over what `host` has of a workload.
+    /// Recounts a workload's placement on `host`.
     pub(crate) fn sync(&mut self, state: &State, key: &WorkloadKey, host: &MemberName) {
         let Some(reported) = self.reported.get(host) else {
             return;

@@ -65,7 +65,7 @@ fn voters<'a>(
     (voting.collect(), state.voters.len())
 }
 
-/// That there are too few voters already, without those in `silent`.
+/// The gap if the voters outside `silent` are already too few.
 pub(crate) fn too_few_voters(state: &State, silent: &BTreeSet<NodeId>) -> Option<Gap> {
     let (voting, all) = voters(state, silent);
     (all > 0 && voting.len() < majority(all)).then_some(Gap::NoQuorum {
@@ -75,29 +75,29 @@ pub(crate) fn too_few_voters(state: &State, silent: &BTreeSet<NodeId>) -> Option
     })
 }
 
-/// What the loss of a domain would leave.
+/// The obstacle to surviving the loss of a domain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Gap {
     /// No member that may host the workload.
     NoHost {
-        /// The domain, in words; `None`: there is none in any context.
+        /// The domain's name; `None` if there is no host even without a loss.
         without: Option<String>,
     },
     /// Members that may host the workload, and too little room for all that lost its place.
     NoRoom {
-        /// The domain, in words.
+        /// The domain's name.
         without: String,
-        /// What has no place.
+        /// The message about the unplaced replicas.
         missing: String,
     },
     /// Too few voters to decide anything.
     NoQuorum {
-        /// The domain, in words; `None`: too few are heard in any context.
+        /// The domain's name; `None` if too few voters answer even without a loss.
         without: Option<String>,
-        /// How many.
+        /// The remaining voters.
         left: usize,
-        /// Of how many.
+        /// The number of all voters.
         voters: usize,
     },
 }
@@ -133,7 +133,7 @@ fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// What survives the loss of any one domain up to a kind, and what stops it from surviving more.
+/// The largest kind of domain whose loss is survived, and the obstacle to the next kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Survival {
     /// `None`: not even the loss of one cluster.
@@ -166,7 +166,7 @@ impl Survival {
         Self::default()
     }
 
-    /// Of a quorum: the voters that are left can decide. Those in `silent` are gone already.
+    /// For the quorum: the remaining voters can decide. Voters in `silent` count as lost.
     pub(crate) fn of_quorum(state: &State, silent: &BTreeSet<NodeId>) -> Self {
         let (voters, all) = voters(state, silent);
         Self::find(|kind| {
@@ -184,7 +184,7 @@ impl Survival {
         })
     }
 
-    /// Of what these members may host, while there is a quorum: one of them is left.
+    /// For a workload with these possible hosts: a host and a quorum remain.
     pub(crate) fn of_hosts(hosts: &[(&MemberName, &Member)], quorum: &Self) -> Self {
         let hosted = Self::find(|kind| {
             let mut places = BTreeSet::new();

@@ -1,14 +1,14 @@
-//! The limits of autoscalers follow their use: one that is at its limit gets a part of what others leave unused.
+//! Autoscaler limits follow use: an autoscaler at its limit gets a part of the unused headroom in other members.
 //!
 //! ```text
 //!  rows, reports ─► Headroom::note (who is at the limit, who is far from it) ─► judge, after PATIENCE ─► Observations ─► limits divided anew
 //! ```
 //!
-//! - All limits together stay `maxReplicas`. A member gives away at most half of what it does not use, so that it can still grow at once,
-//!   and what it gives it gets back the same way.
-//! - Only a member whose replicas are all ready gets more: where pods wait for a node, a higher limit adds none. So what such a member wants
-//!   and has no node for counts as unused.
-//! - For a workload with one autoscaler: with several, hosts do not report what each of them wants.
+//! - The limits always add up to `maxReplicas`. A member gives away at most half of its unused headroom, so that it can still grow at once.
+//!   It regains headroom in the same way.
+//! - Only a member whose replicas are all ready gains headroom: a higher limit does not help pods that wait for a node. Such pods count as
+//!   unused headroom.
+//! - This needs a workload with exactly one autoscaler: hosts do not report on several separately.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -28,7 +28,7 @@ use crate::{
 /// peak may be its last.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// What should be divided anew.
+/// The workloads whose limits should be divided again.
 #[derive(Debug, Default)]
 pub(crate) struct Headroom(BTreeMap<WorkloadKey, Uneven>);
 
@@ -42,7 +42,7 @@ struct Uneven {
 }
 
 impl Headroom {
-    /// Takes over what hosts say of one workload.
+    /// Records the hosts' reports about one workload.
     pub(crate) fn note(&mut self, input: &ObserverInput<'_>, key: &WorkloadKey) {
         let rows = input.state.placements.of(key);
         let placed = rows.map(|(_, row)| row.epoch).max();
@@ -58,7 +58,7 @@ impl Headroom {
         }
     }
 
-    /// Adds what follows by now.
+    /// Adds the new limits that are due.
     pub(crate) fn judge(&self, input: &ObserverInput<'_>, observations: &mut Observations) {
         for (key, Uneven { since, limits, .. }) in &self.0 {
             let mut members = limits.most.keys();
@@ -73,10 +73,10 @@ impl Headroom {
 /// One member that runs a part of the workload.
 struct Host<'a> {
     name: &'a MemberName,
-    /// What its autoscaler may choose from.
+    /// The range of its autoscaler.
     least: u32,
     most: u32,
-    /// What it has chosen, without what finds no node.
+    /// The autoscaler's replicas, less the pods that find no node.
     wanted: u32,
     is_ready: bool,
     /// The most that the workload allows there.
@@ -84,7 +84,7 @@ struct Host<'a> {
 }
 
 impl Host<'_> {
-    /// What it gives away if others need it.
+    /// The headroom that it gives to busy hosts.
     fn spare(&self) -> u32 {
         self.most.saturating_sub(self.wanted.max(self.least)) / 2
     }
@@ -131,7 +131,7 @@ fn by_use(input: &ObserverInput<'_>, key: &WorkloadKey) -> Option<AutoscalerLimi
     Some(AutoscalerLimits { busy, most })
 }
 
-/// The hosts that report about what is placed there now. `None` while anything runs in addition: that ends by itself.
+/// The hosts that report on their current placements. `None` during a surge, which ends by itself.
 fn hosts<'a>(
     input: &ObserverInput<'a>,
     key: &'a WorkloadKey,
@@ -149,7 +149,7 @@ fn hosts<'a>(
         let Some(report) = input.report(key, workload, name) else {
             continue;
         };
-        // One that has not chosen yet leaves it at the least.
+        // An autoscaler that has not decided yet leaves the minimum.
         let desired = report.desired.unwrap_or_else(|| row.share.total());
         let waiting = input.capacities.get(name);
         let waiting = waiting.map_or(0, |capacity| unready::waiting(workload, capacity));

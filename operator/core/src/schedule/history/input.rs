@@ -10,7 +10,7 @@ use crate::{
     capacity::Capacities,
     id::{Epoch, MemberName, WorkloadKey},
     per_host::PerHost,
-    slice::{PlacementPhase, PlacementReport},
+    report::{PlacementPhase, PlacementReport},
     state::{State, Workload},
 };
 
@@ -32,18 +32,18 @@ pub struct ObserverInput<'a> {
     pub now: Duration,
     /// On its wall clock, in seconds since 1970.
     pub time: i64,
-    /// What is placed.
+    /// The ledger's state.
     pub state: &'a State,
     /// How far hosts have come.
     pub reports: &'a PerHost<Arc<PlacementReport>>,
-    /// How much they can still run, and what waits there.
+    /// Each member's free capacity and pending pods.
     pub capacities: &'a Capacities,
-    /// The members of which what was reported is out of date: those that are silent, and those whose API servers are down.
+    /// The members whose reports are stale: they are silent, or their API servers are down.
     pub unsure: &'a BTreeSet<MemberName>,
 }
 
 impl<'a> ObserverInput<'a> {
-    /// The report of a member about what is placed there now.
+    /// A member's report about its current placement.
     pub(crate) fn report(
         &self,
         key: &WorkloadKey,
@@ -54,7 +54,7 @@ impl<'a> ObserverInput<'a> {
         self.report_since(row.epoch, key, workload, member)
     }
 
-    /// What a member says against what it is to run now, or to have ready.
+    /// A member's refusal of its current placement or standby row.
     pub(crate) fn refusal(
         &self,
         key: &WorkloadKey,
@@ -81,7 +81,7 @@ impl<'a> ObserverInput<'a> {
             .then_some(report)
     }
 
-    /// Whether a member says that all of what is placed there now is ready.
+    /// Whether a member reports its current placement as ready.
     pub(crate) fn is_ready(
         &self,
         key: &WorkloadKey,

@@ -11,7 +11,7 @@ use crate::{
     state::{Lease, Workload},
 };
 
-/// Since when members are lost, on the monotonic clock of the leader, while any workload waits for some.
+/// When each member was lost, on the leader's monotonic clock. Kept only while any workload waits for lost members.
 #[derive(Debug, Default)]
 pub(crate) struct LostMembers {
     waiting: BTreeSet<WorkloadKey>,
@@ -19,7 +19,7 @@ pub(crate) struct LostMembers {
 }
 
 impl LostMembers {
-    /// Takes over whether a workload waits for lost members. One that waits for ever needs no clock.
+    /// Records whether a workload waits for lost members. An unlimited wait needs no clock.
     pub(crate) fn note(&mut self, input: &ObserverInput<'_>, key: &WorkloadKey) {
         let workload = input.state.workloads.get(key);
         let after = workload.and_then(|workload| workload.spec.moves_after());
@@ -30,7 +30,7 @@ impl LostMembers {
         }
     }
 
-    /// Adds what follows by now.
+    /// Adds the lost members that are still awaited.
     pub(crate) fn judge(&mut self, input: &ObserverInput<'_>, observations: &mut Observations) {
         if self.waiting.is_empty() {
             return self.lost.clear();

@@ -1,4 +1,4 @@
-//! What the planner must know of what hosts did over time.
+//! The leader's conclusions from the behaviour of hosts over time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,24 +12,24 @@ use crate::{
     workload::{Mode, WorkloadSpec},
 };
 
-/// How long a member that refused a share of a workload gets no other of it: long enough that a port or a quota is
-/// likely to have changed, short enough that nobody has to intervene when it has.
+/// How long a member that refused a share gets no other share of that workload. A port or a quota may well have changed by then, and no
+/// user has to intervene.
 pub const AVOIDED_FOR: Duration = Duration::from_mins(10);
 
-/// What was seen of hosts, by workload.
+/// The conclusions for all workloads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observations {
     about: BTreeMap<WorkloadKey, WorkloadObservations>,
-    /// The members that have been well for long enough to take over what runs elsewhere, while any workload wants that.
+    /// The members that have been healthy for long enough to receive replicas by a rebalance. Empty unless a workload rebalances.
     settled: BTreeSet<MemberName>,
 }
 
-/// What was seen about one.
+/// The conclusions for one workload.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct WorkloadObservations {
-    /// The members that a share has to leave, each with why and the words about it.
+    /// The members that a share has to leave, each with cause and message.
     leaving: BTreeMap<MemberName, (LeaveCause, String)>,
-    /// The members that get no more than so many replicas, with the words about each.
+    /// The members with a cap on their replicas, each with cap and message.
     limits: BTreeMap<MemberName, (u32, String)>,
     /// The members avoided for long enough.
     forgiven: BTreeSet<MemberName>,
@@ -65,7 +65,7 @@ pub(crate) enum LeaveCause {
 }
 
 impl Observations {
-    /// What was seen about one workload, for the planner's own tests.
+    /// Observations about a single workload, for tests.
     #[cfg(test)]
     pub(crate) fn of(key: &WorkloadKey, object: impl FnOnce(&mut WorkloadObservations)) -> Self {
         let mut observations = Self::default();
@@ -98,7 +98,7 @@ impl Observations {
         workload.spec.moves_after().is_none() || self.get(key).is_some_and(is_awaited)
     }
 
-    /// Takes over what the timetable of `spec`, which is put in the place of a workload, says at `time`.
+    /// Sets the replicas that the timetable of a simulated `spec` asks for at `time`.
     pub(crate) fn put(&mut self, key: &WorkloadKey, spec: &WorkloadSpec, time: i64) {
         let wanted = spec.slot_at(time).replicas;
         if wanted != self.wanted(key) {
@@ -121,7 +121,7 @@ impl Observations {
         self.settled.insert(member.clone());
     }
 
-    /// The members that may take over what runs elsewhere.
+    /// The members that may receive replicas by a rebalance.
     pub(crate) fn settled(&self) -> &BTreeSet<MemberName> {
         &self.settled
     }
@@ -135,7 +135,7 @@ impl Observations {
         all.filter(move |key| self.get(key) != other.get(key))
     }
 
-    /// What speaks against `member`, if it refuses the workload or did so not long ago.
+    /// The message of `member`, if it refuses the workload or did so recently.
     pub(crate) fn refusal<'a>(
         &'a self,
         key: &WorkloadKey,
@@ -169,7 +169,7 @@ impl WorkloadObservations {
         self.forgiven.insert(member.clone());
     }
 
-    /// The most that `member` gets, with the words about that.
+    /// The cap on the replicas of `member`, and its message.
     pub(crate) fn limit_of(&self, member: &MemberName) -> Option<(u32, &str)> {
         let (replicas, message) = self.limits.get(member)?;
         Some((*replicas, message))

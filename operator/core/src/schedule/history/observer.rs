@@ -1,4 +1,4 @@
-//! What the leader sees of hosts over time: soft state, counted afresh in each term, so that nothing moves too early by it.
+//! Runs the trackers over the workloads that changed, and collects their conclusions.
 //!
 //! ```text
 //!  reports, rows ─ difference ─► Refusals, Unready, Returns, LostMembers, Headroom (since when), Timetables
@@ -16,11 +16,11 @@ use super::{
 use crate::{
     id::WorkloadKey,
     per_host::{PerHost, changed_keys},
-    slice::PlacementReport,
+    report::PlacementReport,
     state::{Placement, Workload},
 };
 
-/// Compares each moment with those before.
+/// Compares each input with the earlier inputs.
 #[derive(Debug, Default)]
 pub struct Observer {
     refusals: Refusals,
@@ -29,14 +29,14 @@ pub struct Observer {
     awaited: LostMembers,
     headroom: Headroom,
     timetables: Timetables,
-    /// What was seen last, to look only at what changed since.
+    /// The last input, so that only changes are read.
     workloads: OrdMap<WorkloadKey, Workload>,
     placements: PerHost<Arc<Placement>>,
     reports: PerHost<Arc<PlacementReport>>,
 }
 
 impl Observer {
-    /// Takes over the inputs of this moment. Returns what follows from all moments so far.
+    /// Records the input of this moment. Returns the conclusions from all inputs so far.
     pub fn observe(&mut self, input: ObserverInput<'_>) -> Observations {
         let before = self.reports.clone();
         for key in self.take_over(&input) {

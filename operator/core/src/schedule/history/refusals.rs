@@ -1,4 +1,4 @@
-//! What hosts refuse: a share that its host cannot apply moves to a member that can.
+//! Refusals: a share that its host cannot apply moves to a member that can.
 //!
 //! - A share leaves a member that has refused it without a break for `failover.unplaceableAfter`, if nothing that runs is
 //!   lost by that: nothing of it runs there, or another host is ready with the same generation. The row that takes it away has
@@ -16,11 +16,11 @@ use super::{
 };
 use crate::{
     id::{Generation, MemberName, WorkloadKey},
-    slice::PlacementReport,
+    report::PlacementReport,
     state::Workload,
 };
 
-/// Since when hosts refuse what they were given, on the monotonic clock of the leader.
+/// When each refusal began, on the leader's monotonic clock.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals {
     refused: PerRow<(Generation, Duration)>,
@@ -28,7 +28,7 @@ pub(crate) struct Refusals {
 }
 
 impl Refusals {
-    /// Takes over who refuses a workload, and who is avoided.
+    /// Records the refusing and the avoided members of one workload.
     pub(crate) fn note(&mut self, input: &ObserverInput<'_>, key: &WorkloadKey) {
         let refused = self.refused.remove(key).unwrap_or_default();
         let avoided = self.avoided.remove(key).unwrap_or_default();
@@ -57,7 +57,7 @@ impl Refusals {
         }
     }
 
-    /// Adds what follows by now.
+    /// Adds the shares that must leave, and the members that are no longer avoided.
     pub(crate) fn judge(&self, input: &ObserverInput<'_>, observations: &mut Observations) {
         for (key, member, (_, since)) in rows(&self.refused) {
             let workload = input.state.workloads.get(key);
@@ -80,9 +80,8 @@ impl Refusals {
     }
 }
 
-/// Whether the share can leave its host without the loss of something that runs. An edit that every host would refuse
-/// must not take away what runs of the generation before,
-/// and neither must a mistake in an override for this host, which no other host would report.
+/// Whether the share can leave without an outage. An edit that every host would refuse must not remove the running generation. Neither must
+/// a mistake in an override for this host, which no other host would report.
 fn loses_nothing(
     input: &ObserverInput<'_>,
     key: &WorkloadKey,

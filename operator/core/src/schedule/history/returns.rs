@@ -1,4 +1,4 @@
-//! Members that are back: what others took over from them moves back after a while.
+//! Returned members: the replicas that other members took over move back after a while.
 //!
 //! A row says why it was made. While one says that a member was lost or drained, and that member has nothing of the workload,
 //! its part is with others. Once that member was well without a break for `failover.failback.after`, it is due to get it back; the
@@ -24,19 +24,19 @@ use crate::{
 /// In seconds.
 const HOUR: i64 = 60 * 60;
 
-/// Whose parts are with others, and since when those members are well, on the monotonic clock of the leader.
+/// The members whose replicas run elsewhere, and when each became healthy, on the leader's monotonic clock.
 #[derive(Debug, Default)]
 pub(crate) struct Returns {
     away: BTreeMap<WorkloadKey, BTreeSet<MemberName>>,
     /// The workloads with `placement.rebalance`.
     rebalancing: BTreeSet<WorkloadKey>,
-    /// Those among them that may move only until some time, or not more often than so.
+    /// The subset with a deadline or with `movesPerHour`.
     limited: BTreeSet<WorkloadKey>,
     well: BTreeMap<MemberName, Duration>,
 }
 
 impl Returns {
-    /// Takes over whose parts of one workload are with others.
+    /// Records the members whose replicas of one workload run elsewhere.
     pub(crate) fn note(&mut self, input: &ObserverInput<'_>, key: &WorkloadKey) {
         self.away.remove(key);
         self.rebalancing.remove(key);
@@ -60,7 +60,7 @@ impl Returns {
         }
     }
 
-    /// Adds what follows by now.
+    /// Adds the failbacks that are due, the settled members, and the limits of rebalancing.
     pub(crate) fn judge(&mut self, input: &ObserverInput<'_>, observations: &mut Observations) {
         let all = input.state.members.keys();
         let all = all.filter(|_| !self.rebalancing.is_empty());

@@ -1,4 +1,4 @@
-//! How many replicas workloads have by the time of day: what `placement.replicasAt` says by the leader's clock.
+//! The replicas that `placement.replicasAt` asks for, by the leader's wall clock.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,12 @@ use crate::{
     workload::Slot,
 };
 
-/// The workloads with a timetable, each with what it said last.
+/// The workloads with a timetable, each with its current slot.
 #[derive(Debug, Default)]
 pub(crate) struct Timetables(BTreeMap<WorkloadKey, (Generation, Option<Slot>)>);
 
 impl Timetables {
-    /// Takes over whether a workload has one.
+    /// Records whether a workload has a timetable.
     pub(crate) fn note(&mut self, input: &ObserverInput<'_>, key: &WorkloadKey) {
         let known = self.0.remove(key);
         let workload = input.state.workloads.get(key);
@@ -24,7 +24,7 @@ impl Timetables {
         }
     }
 
-    /// Adds what holds by now. Reads a timetable only when it is new, its next time has come, or the clock was set back.
+    /// Adds the current replicas. Reads a timetable only if it is new, its slot has ended, or the clock was set back.
     pub(crate) fn judge(&mut self, input: &ObserverInput<'_>, observations: &mut Observations) {
         for (key, (_, known)) in &mut self.0 {
             let Some(workload) = input.state.workloads.get(key) else {

@@ -5,10 +5,10 @@
 //! capacities ─► (pods that wait for a node) ──────────────────┘
 //! ```
 //!
-//! - Lacking are replicas that were ready at this generation and are not, those whose pods find no node, and, if an object other
-//!   than a job has failed for good, all that are not ready. What is still starting is not lacking.
-//! - What lacks for `failover.unhealthyAfter` without a break runs elsewhere, if another host is ready with the same generation or
-//!   there is no other host: what fails everywhere stays where it is.
+//! - A replica is lacking if it was ready at this generation and no longer is, or if its pod finds no node. If an object other than a Job
+//!   has failed permanently, all unready replicas are lacking. A starting replica is not.
+//! - Replicas that are lacking for `failover.unhealthyAfter` without a break move, if another host is ready with the same generation or
+//!   there is no other host. A workload that fails everywhere stays.
 //! - For as long as a member that refused something, that member gets no more of the workload than it had ready.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -21,12 +21,12 @@ use crate::{
     capacity::Capacity,
     id::{Generation, MemberName, WorkloadKey},
     per_host::PerHost,
-    slice::{PlacementPhase, PlacementReport},
+    report::{PlacementPhase, PlacementReport},
     state::Workload,
     workload::Mode,
 };
 
-/// Since when what lacks, on the monotonic clock of the leader.
+/// When each host began to lack replicas, on the leader's monotonic clock.
 #[derive(Debug, Default)]
 pub(crate) struct Unready {
     short: PerRow<Short>,
@@ -39,7 +39,7 @@ struct Short {
     generation: Generation,
     /// The most that were ready.
     most: u32,
-    /// Since when some lack.
+    /// When replicas began to be lacking.
     since: Option<Duration>,
 }
 
@@ -52,7 +52,7 @@ struct Limit {
     message: String,
 }
 
-/// One row with what its host says about it.
+/// A placement with its host's report.
 struct Row<'a> {
     workload: &'a Workload,
     share: u32,
@@ -61,7 +61,7 @@ struct Row<'a> {
 }
 
 impl Unready {
-    /// Takes over what hosts report of one workload, and reported before.
+    /// Records the current and the previous reports about one workload.
     pub(crate) fn note(
         &mut self,
         input: &ObserverInput<'_>,
@@ -84,7 +84,7 @@ impl Unready {
             let before = before.get(key, name);
             let before = before.filter(|it| it.generation == generation && !it.rolls_out);
             let mut most = report.ready;
-            // What is being replaced was ready, and what replaces it still starts.
+            // During a rollout the old replicas were ready, and the new replicas are still starting.
             if !report.rolls_out {
                 most = most.max(known.map_or(0, |it| it.most));
                 most = most.max(before.map_or(0, |it| it.ready));
@@ -102,7 +102,7 @@ impl Unready {
         }
     }
 
-    /// Adds what follows by now.
+    /// Adds the shares that must leave, and the caps on replicas.
     pub(crate) fn judge(&mut self, input: &ObserverInput<'_>, observations: &mut Observations) {
         for (key, hosts) in &mut self.short {
             let Some(workload) = input.state.workloads.get(key) else {
@@ -145,7 +145,7 @@ impl Unready {
                     && input.now.saturating_sub(limit.since) < AVOIDED_FOR
             });
             for (name, limit) in limits.iter_mut() {
-                // What has become ready since, because it found no other place, stays.
+                // Replicas that found no other place and have become ready stay.
                 let ready = input.reports.get(key, name);
                 limit.replicas = limit.replicas.max(ready.map_or(0, |report| report.ready));
                 let about = observations.of_mut(key);
@@ -157,7 +157,7 @@ impl Unready {
 }
 
 impl<'a> Row<'a> {
-    /// What its host says about what is placed there now; `None` while it says nothing.
+    /// `None` until the host reports on its current placement.
     fn of(
         input: &ObserverInput<'a>,
         key: &WorkloadKey,
@@ -173,7 +173,7 @@ impl<'a> Row<'a> {
         })
     }
 
-    /// How many replicas lack for longer than the workload bears, and the words about it.
+    /// The replicas that have been lacking for longer than the workload allows, and the message.
     fn overdue(&self, now: Duration, short: &mut Short) -> Option<(u32, String)> {
         let lacking = self.lacking(short.most);
         short.since = short.since.or(Some(now)).filter(|_| lacking > 0);
@@ -194,7 +194,7 @@ impl<'a> Row<'a> {
         missing.min(lost.max(waiting))
     }
 
-    /// Whether it is known of what the replicas are that are not ready, and whether others of it can run elsewhere.
+    /// Whether the unready replicas belong to a single object, and that object can be divided.
     fn is_divisible(&self) -> bool {
         let spec = &self.workload.spec;
         let counts = spec.counts();
@@ -210,7 +210,7 @@ impl<'a> Row<'a> {
     }
 }
 
-/// How many of the pods that find no node in a member may be those of a workload.
+/// The pending pods in a member that may belong to a workload.
 pub(crate) fn waiting(workload: &Workload, capacity: &Capacity) -> u32 {
     if capacity.waiting.is_empty() {
         return 0;

@@ -13,12 +13,12 @@ use crate::{
     id::MemberName,
     jurisdiction::allows,
     reason::Reason,
+    report::PlacementPhase,
     schedule::{
         context::WorkloadContext,
         eligible::{endpoints::grants_gateway, filter::DRAINED},
         share::ranking,
     },
-    slice::PlacementPhase,
     workload::DataRules,
 };
 

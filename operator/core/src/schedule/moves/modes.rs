@@ -43,7 +43,7 @@ pub(crate) fn divided(context: &WorkloadContext<'_>, budget: &mut SurgeBudget) -
     (desired, unplaced)
 }
 
-/// Runs `shares`, and removes all other placements except those of `keepers`.
+/// Runs `shares`, and removes all other placements unless they are on `keepers`.
 fn with_reasons(
     context: &WorkloadContext<'_>,
     shares: &Shares,

@@ -1,12 +1,12 @@
-//! What less important workloads give up for one that has room nowhere.
+//! Preemption: workloads of a lower priority give up pods for a workload that fits on no member.
 //!
 //! Only workloads of the same owner that are `preemptible` give something up, the least important first. Each pod that goes makes room
 //! for one of the other workload. So it must ask for at least as much, and tolerate no taint that the other does not. One plan takes
 //! away and places; the scheduler of the cluster lets the new pods wait until the others have ended.
 //!
-//! Where replicas are divided, as many go as are needed. What cannot be divided leaves the member as a whole.
+//! A divided workload loses as many replicas as needed. An undivided workload leaves the member entirely.
 //!
-//! What was taken away counts as missing, and is placed again wherever there is room.
+//! Preempted replicas count as missing, and are placed again wherever there is room.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,7 @@ pub(crate) struct Preemptible {
 }
 
 impl Preemptible {
-    /// Takes over a workload as it is now; `None` if it is gone.
+    /// Indexes the current version of a workload; `None` if it is gone.
     pub(crate) fn sync(&mut self, key: &WorkloadKey, workload: Option<&Workload>) {
         let priority = workload.filter(|it| may_go(it));
         let priority = priority.map(|it| it.spec.priority);
@@ -59,7 +59,7 @@ impl Preemptible {
         self.priorities.contains_key(key)
     }
 
-    /// Those of the owner of `key` that are less important than `priority`, the least important first.
+    /// The workloads of the owner of `key` with less than `priority`, lowest first.
     fn below(&self, key: &WorkloadKey, priority: i32) -> impl Iterator<Item = &WorkloadKey> {
         let owned = self.owned.get(&key.owner).into_iter().flatten();
         let less = owned.take_while(move |(other, _)| *other < priority);
@@ -67,8 +67,8 @@ impl Preemptible {
     }
 }
 
-/// Whether anything of it may be taken away: its author allows it, and nothing else decides how many replicas there are. What is to run in
-/// every member has no other place.
+/// Whether a workload may be preempted: its author allows it, no autoscaler sets its replicas, and it is not `Duplicated`, which has no
+/// other place.
 fn may_go(workload: &Workload) -> bool {
     let spec = &workload.spec;
     spec.preemptible
@@ -96,7 +96,7 @@ struct Offer {
     gives: Gives,
 }
 
-/// What a member loses of a workload with some of its pods.
+/// The loss of a host if the offered pods are preempted.
 #[derive(Clone)]
 enum Gives {
     /// As many replicas of this object.
@@ -106,7 +106,7 @@ enum Gives {
 }
 
 impl Offer {
-    /// What could go of a workload in a member that has this row.
+    /// The pods that could be preempted in one placement.
     fn of(
         key: &WorkloadKey,
         workload: &Workload,
@@ -137,12 +137,12 @@ impl Offer {
     }
 }
 
-/// What could go, the least important first.
+/// The pods that could be preempted, lowest priority first.
 #[derive(Clone, Default)]
 pub(crate) struct Offers(Vec<Offer>);
 
 impl Offers {
-    /// What could go for `key`. Workloads in `taken` have given up something in this plan already.
+    /// The offers for `key`. Workloads in `taken` were already preempted in this plan.
     pub(crate) fn to(
         key: &WorkloadKey,
         state: &State,
@@ -177,7 +177,7 @@ impl Offers {
         counts.fold(0, u32::saturating_add)
     }
 
-    /// The first `most` pods of it, and what leaves as a whole with them. Members give up single replicas evenly.
+    /// The first `most` pods, with the pods that cannot be separated from them. Members lose single replicas evenly.
     pub(crate) fn first(&self, most: u32) -> Self {
         let (mut left, mut first) = (most, Self::default());
         for offers in self.0.chunk_by(|one, next| one.workload == next.workload) {
@@ -225,7 +225,7 @@ impl Offers {
         freed.collect()
     }
 
-    /// The rows with which others make room for what is `placed` of `key`: no more than it needs. `None` if that is not enough.
+    /// The rows that preempt just enough for the `placed` pods of `key`. `None` if the offers are not enough.
     pub(crate) fn accept(
         &self,
         key: &WorkloadKey,
@@ -275,7 +275,7 @@ impl Offers {
     }
 }
 
-/// Whether a pod that goes leaves room for any one of those `asked` for.
+/// Whether preempting `pod` makes room for any single pod in `asked`.
 fn makes_room(pod: &PodDemand, asked: &[(PodDemand, u32)]) -> bool {
     asked.iter().all(|(asked, _)| {
         let mut tolerated = pod.tolerations.iter();

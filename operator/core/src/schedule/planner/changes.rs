@@ -7,12 +7,12 @@ use crate::{
     command::Scheduling,
     id::{MemberName, WorkloadKey},
     per_host::{PerHost, changed_keys},
+    report::PlacementReport,
     schedule::{
         eligible::{condition::CelSubjects, needs::Needs},
         history::observations::Observations,
         soft_state::SoftState,
     },
-    slice::PlacementReport,
     state::{State, Workload},
 };
 

@@ -78,7 +78,7 @@ impl CandidateGroups {
         Some(&mut self.candidates.get_mut(&number)?.dependents)
     }
 
-    /// The same for all groups.
+    /// The workloads of all groups that depend on members.
     pub(super) fn dependents(&self) -> impl Iterator<Item = &WorkloadKey> {
         self.candidates.values().flat_map(|it| &it.dependents)
     }

@@ -1,7 +1,7 @@
 //! Which members a workload prefers, and how these are filled before others.
 //!
-//! Members between which no preference decides are one tier. Replicas go to the first tier that has room, evenly within it; what is too
-//! much leaves the last. Nothing else moves.
+//! Members of equal rank form a tier. New replicas go to the first tier with room, evenly within it. Surplus replicas leave the last tier.
+//! No other replica moves.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ use crate::{
     workload::{Division, ScaleTarget},
 };
 
-/// Divides the `total` replicas of `target` among `hosts`, which come best first, by weights, preferences and spread rules. The other
-/// arguments and the result are those of [`divide`].
+/// Divides the `total` replicas of `target` among `hosts`, which come best first, by weights, preferences and spread rules. Other arguments
+/// and the result are as for [`divide`].
 pub(crate) fn divide_object(
     context: &WorkloadContext<'_>,
     target: &ScaleTarget,
@@ -108,8 +108,8 @@ impl<K: Ord + Clone> Tiers<K> {
         Self(hosts.collect())
     }
 
-    /// Divides `total` with `divide`, which gets what hosts have and what they may have at most. Later tiers are opened until the answer
-    /// `is_complete`, twice as many each time, so that rules that cannot hold cost little.
+    /// Divides `total` with `divide`, which gets each host's current and maximum replicas. Opens later tiers until the result
+    /// `is_complete`, twice as many each time, so that unsatisfiable rules cost little.
     fn divide(
         mut self,
         total: u32,
@@ -175,7 +175,7 @@ impl<K: Ord + Clone> Tiers<K> {
         }
     }
 
-    /// Fills the first tiers as long as all of their room is needed for what is `missing`. Returns the next one.
+    /// Fills the first tiers as long as the `missing` replicas need all their room. Returns the next tier.
     fn fill(&mut self, mut missing: u32) -> usize {
         let mut next = 0;
         for tier in self.0.chunk_by_mut(|one, other| one.tier == other.tier) {

@@ -1,7 +1,7 @@
 //! Replicas divided so that the rules about domains hold.
 //!
-//! The rules hold for what runs: replicas move if they have to, and no more of them than that. A domain in which nothing runs counts only
-//! for `min`: one that is new or returns moves nothing.
+//! The rules apply to running replicas, and as few replicas as possible move. An empty domain counts only for `min`, so a new or returning
+//! domain causes no move.
 //!
 //! One replica after the other goes where the fewest are in its domains. Where that leaves some out, `search` tries fewer domains. Cost: replicas that are placed or moved, times combinations of
 //! domains.
@@ -118,7 +118,7 @@ pub(crate) fn beside(
     (is_limited && hosts.iter().any(runs)).then(|| in_few_domains(hosts, spreads, runs))
 }
 
-/// The hosts in no more domains than `spreads` allow. Those that are taken already come first.
+/// The hosts in no more domains than `spreads` allow. Hosts that are taken already come first.
 fn in_few_domains(
     hosts: &[MemberName],
     spreads: &[SpreadDomains],
@@ -144,8 +144,8 @@ fn in_few_domains(
     chosen
 }
 
-/// Divides `total` replicas over `hosts` as [`divide`] does, and so that the rules of `spreads` hold. What would break a
-/// rule is in no share.
+/// Divides `total` replicas over `hosts` as [`divide`] does, within the rules of `spreads`. Replicas that would break a rule are in no
+/// share.
 ///
 /// Hosts that are in the same domains by every rule are one cell: the rules decide about cells.
 pub(crate) fn divide_over_domains<K: Ord + Clone>(

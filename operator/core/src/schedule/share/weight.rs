@@ -129,9 +129,9 @@ fn scaled(most: u32, largest: u32) -> u32 {
     u32::try_from(weight).unwrap_or(MAX_WEIGHT).max(1)
 }
 
-/// Divides `total` with `divide_freely`, which gets the number, the hosts and what they hold. Hosts with fewer than their `least` get what is
-/// missing first, and hosts with more than theirs give up what is too much first. If that is not enough, all give up some as if there were no
-/// `least`. Only the difference to `total` moves, as with [`divide`].
+/// Divides `total` with `divide_freely`, which gets the number, the hosts and their current replicas. Hosts below their `least` gain first,
+/// and hosts above it lose first. If `total` is less than these minimums, all hosts lose as if there were none. Only the difference to
+/// `total` moves, as with [`divide`].
 pub(crate) fn at_least<K: Ord + Clone>(
     total: u32,
     hosts: &[K],
@@ -165,7 +165,7 @@ pub(crate) fn at_least<K: Ord + Clone>(
             shares.extend(divided);
             return shares;
         }
-        // These keep their least, and what they would have given up is taken from the others.
+        // These hosts keep their minimum, and the other hosts lose more instead.
         for host in short {
             left -= floor(&host);
             shares.insert(host.clone(), floor(&host));

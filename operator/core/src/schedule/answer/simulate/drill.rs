@@ -21,17 +21,17 @@ use crate::{
     state::State,
 };
 
-/// What a workload would lack after a loss.
+/// A workload's lack of room after a loss.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Shortage {
     /// The smallest kind of failure domain of which the loss of one leaves too little.
     pub domain: FailureDomain,
-    /// Which one, and what is missing.
+    /// The domain, and the missing replicas.
     pub gap: Gap,
 }
 
-/// What a workload survives, and what stops it from surviving more: by `found`, which takes no account of room, and by its shortage.
+/// The largest survivable failure and the obstacle to a larger one. `found` ignores room; `shortage` may lower it.
 #[must_use]
 pub fn with_shortage<'a>(
     found: (Option<FailureDomain>, Option<&'a Gap>),
@@ -43,12 +43,12 @@ pub fn with_shortage<'a>(
     }
 }
 
-/// The losses that are still to be simulated, and what came of the others.
+/// The losses that are still to be simulated, and the results so far.
 #[derive(Debug)]
 pub struct Drill {
     /// Without any loss, once all is settled that is due anyway.
     before: Outcome,
-    /// Plans one loss after the other. That costs what they differ in.
+    /// Plans one loss after another, each at the cost of its difference to the last.
     world: World,
     due: VecDeque<Loss>,
     shortages: OrdMap<WorkloadKey, Arc<Shortage>>,
@@ -76,7 +76,7 @@ impl Drill {
         }
     }
 
-    /// Simulates the next loss, with the same soft as at the beginning. Returns whether there was one left.
+    /// Simulates the next loss, with the same soft state as at the beginning. Returns whether there was one left.
     pub fn simulate_next(&mut self, soft: SoftState<'_>) -> bool {
         let Some(loss) = self.due.pop_front() else {
             return false;
@@ -108,7 +108,7 @@ impl Drill {
         true
     }
 
-    /// What was found so far: the workloads that would lack something.
+    /// The shortages found so far, by workload.
     #[must_use]
     pub fn shortages(&self) -> &OrdMap<WorkloadKey, Arc<Shortage>> {
         &self.shortages

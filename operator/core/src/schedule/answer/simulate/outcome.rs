@@ -16,7 +16,7 @@ use crate::{
 /// The members that are named as ruled out.
 const NAMED: usize = 5;
 
-/// A state, and what the planner found about it.
+/// A state with the planner's diagnoses.
 #[derive(Debug)]
 pub(super) struct Outcome {
     pub(super) state: State,
@@ -31,7 +31,7 @@ pub(super) fn holds_lease(state: &State, name: &MemberName) -> bool {
 }
 
 impl Outcome {
-    /// What runs of a workload, on members that hold their leases.
+    /// A workload's shares on members that hold their leases.
     pub(super) fn runs(&self, key: &WorkloadKey) -> BTreeMap<MemberName, Share> {
         let rows = self.state.placements.of(key);
         rows.filter(|(name, _)| holds_lease(&self.state, name))
@@ -39,7 +39,7 @@ impl Outcome {
             .collect()
     }
 
-    /// What an hour of a workload costs; `None` if it runs nowhere, or one of its hosts does not say what it costs.
+    /// A workload's hourly price; `None` if it runs nowhere, or a host has no prices.
     pub(super) fn price(&self, key: &WorkloadKey) -> Option<Price> {
         let pods = self.state.workloads.get(key)?.spec.pods();
         let runs = self.runs(key);
@@ -61,7 +61,7 @@ impl Outcome {
         self.found(key)?.1.survives
     }
 
-    /// The replicas that `workload` asks for and that nobody runs of what has its name here.
+    /// The replicas that `workload` asks for, less the replicas that run under `key` in this outcome.
     pub(super) fn missing(&self, key: &WorkloadKey, workload: &Workload) -> u32 {
         let wanted = self.diagnoses.get(key).and_then(|found| found.wanted);
         let asked = workload.spec.counts_with(wanted).total();
@@ -89,7 +89,7 @@ impl Outcome {
         self.diagnoses.get(key)?.unplaced.as_deref()
     }
 
-    /// The same, with the members that are ruled out.
+    /// Why it is not fully placed, with the excluded members.
     pub(super) fn unplaced(&self, key: &WorkloadKey) -> Option<String> {
         let unplaced = self.why_unplaced(key)?;
         let named = self.found(key)?.1.excluded.named().into_iter();

@@ -15,7 +15,7 @@ use crate::{
 /// The plans after one another that a change may take. A move takes two: one takes away, one places.
 const MAX_PLANS: usize = 8;
 
-/// A copy of the state, and the planner that looks at it. Another state may be set: to plan that costs what differs.
+/// A copy of the state with its own planner. After `state` is replaced, the next plan costs only the difference.
 #[derive(Debug)]
 pub(super) struct World {
     pub(super) state: State,

@@ -1,18 +1,17 @@
 //! Which domains to use, where not all of them may be.
 //!
-//! Replica by replica, a workload that may run in one provider begins in the first, also if that has room for one only. And one whose domains
-//! may not differ is held back by the smallest of those that it has entered. So where some replicas are left out, the same is tried with
-//! fewer domains open: those that hold some already, and of the others those with the most room. A workload whose domains may not differ much
-//! rather lacks replicas than that it runs in one domain: it is spread for a reason.
+//! Placed one replica at a time, a workload that may use one provider starts in the first, even if that has room for a single replica. With
+//! `maxSkew`, the smallest domain that it has entered holds it back. So if replicas are left out, the search tries fewer open domains: the
+//! domains in use, then the domains with the most room. With `maxSkew` a workload lacks replicas rather than run in a single domain.
 //!
-//! With several rules, the domains with the most room by one may be the wrong ones by another. So what still does not fit is looked for among all
-//! divisions, up to a number of steps that is enough for few domains and replicas.
+//! With several rules, the roomiest domains by one rule may be wrong by another. So the last resort is a search through all divisions,
+//! bounded by a number of steps that is enough for few domains and replicas.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use super::table::Table;
 
-/// How many numbers of domains are tried by each rule. With one rule and no more domains than that, what is left out fits nowhere.
+/// How many counts of domains are tried for each rule. With one rule and no more domains than that, the search is complete.
 const TRIES: usize = 4;
 
 /// How many steps the search through all divisions may take: enough for ten replicas in five cells.
@@ -43,7 +42,7 @@ pub(super) fn divided(table: &Table, total: u32) -> Table {
     best
 }
 
-/// The first division of `total` that keeps all rules, looking at those near to `best` first.
+/// The first division of `total` that keeps all rules, starting near `best`.
 fn among_all(table: &Table, best: &[u32], total: u32) -> Option<Table> {
     let mut table = table.clone();
     table.shares.fill(0);
@@ -51,7 +50,7 @@ fn among_all(table: &Table, best: &[u32], total: u32) -> Option<Table> {
     fill(&mut table, 0, total, best, &mut steps).then_some(table)
 }
 
-/// Puts `left` replicas into the cells from `cell` on, each as near as possible to what is `wished`. Returns whether all rules hold then.
+/// Puts `left` replicas into the cells from `cell` on, each as near as possible to `wished`. Returns whether all rules then hold.
 fn fill(table: &mut Table, cell: usize, left: u32, wished: &[u32], steps: &mut u32) -> bool {
     if cell == table.shares.len() {
         return left == 0 && table.is_spread_as_asked();
@@ -89,7 +88,7 @@ fn nearest_first(wished: u32, most: u32) -> impl Iterator<Item = u32> {
     std::iter::once(first).chain(others)
 }
 
-/// The same with fewer domains open by the rules from `rule` on.
+/// Copies of the table with fewer open domains, by the rules from `rule` on.
 fn narrower(table: &Table, rule: usize) -> Vec<Table> {
     if rule == table.rules.len() {
         return vec![table.clone()];
@@ -98,7 +97,7 @@ fn narrower(table: &Table, rule: usize) -> Vec<Table> {
     let ranked = ranked(table, rule);
     let used = ranked.iter().filter(|(_, (held, _))| *held > 0).count();
     let most = super::number(table.rules[rule].max, usize::MAX).min(ranked.len());
-    // Who asks for domains that differ little wants more than one.
+    // `maxSkew` implies at least two domains.
     let least = if table.rules[rule].max_skew.is_some() {
         2
     } else {
@@ -118,7 +117,7 @@ fn narrower(table: &Table, rule: usize) -> Vec<Table> {
     tables
 }
 
-/// The domains of a rule, each with what it holds and has room for: those that hold anything first, then those with the most room.
+/// The domains of a rule, each with its replicas and its room: domains in use first, then by descending room.
 fn ranked(table: &Table, rule: usize) -> Vec<(usize, (u64, u64))> {
     let mut domains: BTreeMap<usize, (u64, u64)> = BTreeMap::new();
     for (cell, of) in table.domains.iter().enumerate() {

@@ -16,7 +16,7 @@ pub(super) struct Table {
     pub(super) counts: Vec<Vec<i64>>,
 }
 
-/// What there is in the domains of one rule in which anything is.
+/// The replica counts in the non-empty domains of one rule.
 pub(super) struct Used {
     /// How many domains.
     pub(super) domains: usize,
@@ -51,7 +51,7 @@ impl Used {
         }
     }
 
-    /// The same with one more replica in a domain that has `count`.
+    /// The counts after a replica is added to a domain that has `count`.
     fn with_one_more(&self, count: i64) -> Self {
         let others = if count == self.least {
             self.second
@@ -67,7 +67,7 @@ impl Used {
     }
 }
 
-/// A limit of a rule, or what holds without it.
+/// A rule's limit, or the default without it.
 pub(super) fn number(limit: Option<u32>, otherwise: usize) -> usize {
     limit.map_or(otherwise, |limit| {
         usize::try_from(limit).unwrap_or(usize::MAX)
@@ -83,7 +83,7 @@ impl Table {
         self.leave_surplus_domains();
         self.shrink(total);
         self.even_out();
-        // A move can make room for what had none.
+        // A move can make room for unplaced replicas.
         for _ in self.cells() {
             let before = self.shares.clone();
             self.grow(total);
@@ -106,8 +106,7 @@ impl Table {
         missing.sum()
     }
 
-    /// Whether it runs in no more and no fewer domains than allowed, and these differ by no more than allowed. Who asks for the last wants more
-    /// than one.
+    /// Whether the number of domains and their skew are within the rules. `maxSkew` implies at least two domains.
     pub(super) fn is_spread_as_asked(&self) -> bool {
         let used = self.used();
         let mut rules = self.rules.iter().zip(&used);
@@ -275,7 +274,7 @@ impl Table {
         }
     }
 
-    /// Moves replicas from full domains to emptier ones in use, until those of no rule differ by more than they may, or no move helps.
+    /// Moves replicas from full domains to emptier domains in use, until every skew is within its rule or no move helps.
     fn even_out(&mut self) {
         loop {
             let used = self.used();

@@ -1,0 +1,166 @@
+//! The language that the voters of a federation have in common, so that builds of different age apply every entry alike.
+//!
+//! Owners upgrade when they like, and a ledger is one state only if each of its replicas gives every command the same answer.
+//! So a command that older builds cannot read, and a rule that they do not have, belong to a [`Level`], and are refused until
+//! the federation has it. Rules:
+//!
+//! - Every operator reports the newest level it knows, with `Describe` and with `Volunteer`.
+//! - The leader proposes `RaiseLevel` some time after all voters know a newer level ([`next_level`](crate::quorum::next_level)): until then an upgrade can be
+//!   taken back. A level never goes down.
+//! - A command of a higher level than the federation's is refused as unreadable: it changes nothing, not even its issuer's sequence number
+//!   ([`Command::level`](crate::command::Command::level)).
+//! - A replica that meets a higher level than its build knows stops before it applies another entry, and a member that knows
+//!   less than the federation's level gets no vote.
+//!
+//! A field added to a row of the state is left out of its encoding while it has its default value, so that a newer build
+//! writes the same bytes until something of the newer level is used.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::id::ObjectName;
+
+/// The version of the commands and rules that a federation uses. Starts at 1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Level(pub u32);
+
+impl Level {
+    /// The level that every build knows.
+    pub const FIRST: Self = Self(1);
+
+    /// A leader's decision names its term, and is refused unless its issuer leads that term.
+    pub const DECISIONS_OF_THE_LEADER: Self = Self(2);
+
+    /// A custom kind may be scaled by the federation.
+    pub const CUSTOM_KINDS_SCALE: Self = Self(2);
+
+    /// A workload may say when its objects are healthy.
+    pub const HEALTH_RULES: Self = Self(2);
+
+    /// The pods of a `Single` workload may have a fence.
+    pub const FENCES: Self = Self(2);
+
+    /// Jobs that have failed, or were lost and allow no retry, are not run again.
+    pub const TASKS_FAIL: Self = Self(2);
+
+    /// A Job may run in parts.
+    pub const PARTS: Self = Self(2);
+
+    /// Members have prices. Workloads have preferences, a maximum price, a CEL requirement, a priority and a timetable.
+    pub const CHOICES: Self = Self(2);
+
+    /// A member that is cut off may stop workloads that are not `Single`.
+    pub const STOPS: Self = Self(2);
+
+    /// A workload may ask for members that have its objects ready.
+    pub const STANDBYS: Self = Self(2);
+
+    /// The last decisions about each workload, and the last losses of members, are part of the state.
+    pub const HISTORY: Self = Self(2);
+
+    /// Replicas can read [`Command::Try`](crate::command::Command::Try), and refuse it.
+    pub const TRIALS: Self = Self(2);
+
+    /// A ledger may have gone on without a majority of its voters.
+    pub const SUCCESSIONS: Self = Self(2);
+
+    /// The total size of an owner's workloads is bounded.
+    pub const BOUNDED_OWNERS: Self = Self(2);
+
+    /// The ledger's time is that of its present leader, also if that is earlier than before.
+    pub const CLOCK_OF_THE_LEADER: Self = Self(2);
+
+    /// How many newcomers one member may invite at once is bounded, and for how long.
+    pub const BOUNDED_INVITATIONS: Self = Self(2);
+
+    /// A member that its owner invited has a [`Voucher`](crate::voucher::Voucher).
+    pub const VOUCHERS: Self = Self(2);
+
+    /// A member that is never full may have quotas all the same.
+    pub const QUOTAS: Self = Self(2);
+
+    /// Members say which quotas they set for guests.
+    pub const GUEST_QUOTAS: Self = Self(2);
+
+    /// Members say at which versions their API servers serve each kind.
+    pub const VERSIONS: Self = Self(2);
+
+    /// A removed `Single` workload is known until a revoked member that may still run it is fenced.
+    pub const REVOKED_STOP_FIRST: Self = Self(2);
+
+    /// Hosts are told whether a workload that they remove goes on as a `Single`.
+    pub const MOVES: Self = Self(2);
+
+    /// Members publish the kinds for which their operators lack RBAC rights.
+    pub const FORBIDDEN_KINDS: Self = Self(3);
+    /// A specification may have an [edition](crate::workload::WorkloadSpec::edition).
+    pub const EDITIONS: Self = Self(3);
+    /// A workload's name may have more than 63 characters between its dots.
+    pub const LONG_NAMES: Self = Self(3);
+    /// A removal says whether its workload was deleted, and its host may still report completed tasks.
+    pub const DELETIONS: Self = Self(3);
+
+    /// Owners need not trust one another: voters certify leaders, snapshots and deletions, owners vote on owners, members rotate their
+    /// keys, and Secrets are sealed.
+    pub const TRUST: Self = Self(3);
+
+    /// Workloads have host names, members publish their DNS zones and gateways, and grants may include the gateway.
+    pub const TRAFFIC: Self = Self(3);
+
+    /// A fence may kill at the end of the lease, and the successor then waits for less.
+    pub const HARD_STOPS: Self = Self(3);
+
+    /// Standbys copy the data of a `Single`, and the ledger keeps its lineage.
+    pub const DATA: Self = Self(3);
+
+    /// The newest that this build knows.
+    pub const NEWEST: Self = Self(3);
+
+    /// The first level at which a workload may have this name.
+    pub(crate) fn of_name(name: &ObjectName) -> Self {
+        if name.is_long() {
+            Self::LONG_NAMES
+        } else {
+            Self::FIRST
+        }
+    }
+
+    /// For serde: the first is not written.
+    #[must_use]
+    pub fn is_first(&self) -> bool {
+        *self == Self::FIRST
+    }
+}
+
+impl Default for Level {
+    fn default() -> Self {
+        Self::FIRST
+    }
+}
+
+impl fmt::Display for Level {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0)
+    }
+}
+
+/// Why a replica cannot go on: it would apply entries by rules that it does not know.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the federation is at level {level}, and this operator knows up to {known}: upgrade it")]
+pub struct AboveLevel {
+    level: Level,
+    known: Level,
+}
+
+impl AboveLevel {
+    /// Checks that a build that knows levels up to `known` can apply entries at this level.
+    pub fn check(level: Level, known: Level) -> Result<(), Self> {
+        if level > known {
+            Err(Self { level, known })
+        } else {
+            Ok(())
+        }
+    }
+}

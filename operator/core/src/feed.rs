@@ -1,0 +1,3 @@
+//! The part of the state that each member receives from the leader.
+
+pub mod slice;

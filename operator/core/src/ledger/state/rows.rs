@@ -1,0 +1,410 @@
+//! The rows of the ledger's tables.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use imbl::OrdSet;
+use serde::{Deserialize, Serialize};
+
+use super::{Keep, Surge, outcome::Outcome};
+use crate::{
+    command::{Attributes, Failure, Lane, SignedCommand},
+    data::Lineage,
+    description::Gateway,
+    grant::Grant,
+    id::{Digest, Epoch, Generation, MemberName, NodeId, OwnerName, PublicKey},
+    keyring::Link,
+    level::Level,
+    reason::Reason,
+    shared,
+    voucher::Voucher,
+    workload::{GroupKind, ManifestId, Share, Versions, WorkloadSpec, is_default},
+    zone::Zones,
+};
+
+/// An issuer's numbering.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Issuer {
+    /// The lane of the member.
+    pub member: Counter,
+    /// The lane of the leader.
+    pub leader: Counter,
+}
+
+impl Issuer {
+    /// The counter of `lane`.
+    #[must_use]
+    pub fn lane(&self, lane: Lane) -> &Counter {
+        match lane {
+            Lane::Member => &self.member,
+            Lane::Leader => &self.leader,
+        }
+    }
+
+    pub(super) fn counter(&mut self, lane: Lane) -> &mut Counter {
+        match lane {
+            Lane::Member => &mut self.member,
+            Lane::Leader => &mut self.leader,
+        }
+    }
+}
+
+/// How far one lane has counted.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Counter {
+    /// The last number applied.
+    pub sequence: u64,
+    /// The digest of the command with that number. Another command with the same number is no retry, and must not get its
+    /// answer.
+    pub asked: Option<Digest>,
+    /// Its outcome, so that a retry gets the answer that it missed.
+    pub outcome: Option<Outcome>,
+}
+
+/// One cluster of the federation.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Member {
+    /// Its owner.
+    pub owner: OwnerName,
+    /// Its identity.
+    pub key: PublicKey,
+    /// The member that invited it; `None` for the founder.
+    pub sponsor: Option<MemberName>,
+    /// That its owner did; `None` for the first member of an owner, and below [`Level::VOUCHERS`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub voucher: Option<Arc<Voucher>>,
+    /// The attributes that its owner sets.
+    pub attributes: Attributes,
+    /// The version of its operator; empty until it has reported one.
+    #[serde(default)]
+    pub version: String,
+    /// The newest level that its operator knows, as far as it has reported.
+    #[serde(default, skip_serializing_if = "Level::is_first")]
+    pub level: Level,
+    /// How many bytes of memory its operator may use; 0 until it has said it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub memory: u64,
+    /// Its grants to other owners.
+    pub grants: Arc<Vec<Grant>>,
+    /// The kinds that its API server serves; `None` until it has reported them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kinds: Option<Arc<BTreeSet<GroupKind>>>,
+    /// The versions of these; `None` until it has reported them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub versions: Option<Arc<Versions>>,
+    /// The served kinds for which its operator lacks RBAC rights; `None` if it has reported none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forbidden_kinds: Option<Arc<BTreeSet<GroupKind>>>,
+    /// Its endorsement and further keys.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub trust: MemberTrust,
+    /// The DNS zones that it answers for.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub zones: Zones,
+    /// Its gateway, while that is ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<Gateway>,
+    /// The lost or revoked lease under which its workloads with `failover.hardStop` are known to have stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hard_stopped: Option<Epoch>,
+    /// Its seat in the Raft group, where it offered to vote.
+    pub seat: Option<Seat>,
+    /// Its right to run its placements.
+    pub lease: Lease,
+    /// When anything above last changed; plans are decided on it.
+    pub generation: Generation,
+}
+
+impl Member {
+    /// The value of a label of the member called `name`; see [`Attributes::label`].
+    #[must_use]
+    pub fn label<'a>(&'a self, name: &'a MemberName, key: &str) -> Option<&'a str> {
+        self.attributes.label((name, &self.owner), key)
+    }
+}
+
+/// A member's offer to vote.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Seat {
+    /// The log index of the offer.
+    pub node: NodeId,
+    /// Where other voters reach it: `HOST:PORT`.
+    pub address: String,
+}
+
+/// A member's right to run its placements. The epoch is the index of the entry that gave or took it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Lease {
+    /// Renewed by heartbeats, which never enter the log.
+    Held {
+        /// The index of the entry that granted or ended it.
+        epoch: Epoch,
+    },
+    /// Expired by agreement. `fenced` once enough time has passed that even a member cut off has stopped its `Single`s.
+    Lost {
+        /// The index of the entry that granted or ended it.
+        epoch: Epoch,
+        /// Whether it is certain that its `Single` workloads have stopped.
+        fenced: bool,
+    },
+    /// Put out for good. `fenced` as above.
+    Revoked {
+        /// The index of the entry that granted or ended it.
+        epoch: Epoch,
+        /// Whether it is certain that its `Single` workloads have stopped.
+        fenced: bool,
+    },
+}
+
+impl Lease {
+    /// The fencing token of this lease.
+    #[must_use]
+    pub fn epoch(self) -> Epoch {
+        match self {
+            Self::Held { epoch } | Self::Lost { epoch, .. } | Self::Revoked { epoch, .. } => epoch,
+        }
+    }
+
+    /// Whether the member may be given work.
+    #[must_use]
+    pub fn is_held(self) -> bool {
+        matches!(self, Self::Held { .. })
+    }
+
+    /// Whether the member was revoked for good.
+    #[must_use]
+    pub fn is_revoked(self) -> bool {
+        matches!(self, Self::Revoked { .. })
+    }
+
+    /// Whether it is certain, without the member's confirmation, that its `Single` workloads have stopped.
+    #[must_use]
+    pub fn is_fenced(self) -> bool {
+        matches!(
+            self,
+            Self::Lost { fenced: true, .. } | Self::Revoked { fenced: true, .. }
+        )
+    }
+}
+
+/// An invitation not yet used.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Invitation {
+    /// The member that invited the newcomer.
+    pub sponsor: MemberName,
+    /// The owner the newcomer must be of.
+    pub owner: OwnerName,
+    /// Milliseconds since 1970.
+    pub expires_ms: u64,
+    /// The command that issued it, if that is to become part of a [`Voucher`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proof: Option<Arc<SignedCommand>>,
+}
+
+/// A workload as its owner last put it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(
+    rename_all = "camelCase",
+    try_from = "StoredWorkload",
+    into = "StoredWorkload"
+)]
+pub struct Workload {
+    /// The command that last changed it, with its author's signature. A host verifies it before it applies anything.
+    pub proof: Arc<SignedCommand>,
+    /// The specification in `proof`.
+    pub spec: Arc<WorkloadSpec>,
+    /// The member whose API server received the last change.
+    pub home: MemberName,
+    /// When it last changed.
+    pub generation: Generation,
+    /// When it was first put. A workload that is deleted and put again under its name is another one.
+    pub born: Generation,
+    /// Set when its owner wants it gone; the row goes when the last host has confirmed.
+    pub removed: bool,
+    /// Its completed objects, by manifest. They do not run again.
+    pub completed: BTreeMap<ManifestId, Completion>,
+    /// Its objects that have failed for good, by manifest. They are not run again either.
+    pub failed: BTreeMap<ManifestId, FailedTask>,
+    /// The members that lost their share because they refused it, each with its message. Cleared by the next edit.
+    pub avoided: BTreeMap<MemberName, String>,
+    /// The longest grace period that any specification under this name had, in seconds: a member that was lost may run an
+    /// older one than the last. It is 0 for a hard stop only if no other version may still run.
+    pub longest_grace: u32,
+    /// Where its data is, with `spec.data`.
+    pub lineage: Option<Lineage>,
+}
+
+/// The record that an object has completed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Completion {
+    /// The digest of the manifest it was applied from. Another manifest is another task.
+    pub manifest: Digest,
+    /// The members that reported it; none if it is a hook that was skipped.
+    pub members: BTreeSet<MemberName>,
+}
+
+/// That an object has failed for good.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FailedTask {
+    /// The failure that the first of these members reported.
+    pub failure: Failure,
+    /// The members in which it has failed.
+    pub members: BTreeSet<MemberName>,
+}
+
+/// A workload as a snapshot keeps it: the specification is in the proof.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredWorkload {
+    #[serde(deserialize_with = "shared::read_command")]
+    proof: Arc<SignedCommand>,
+    home: MemberName,
+    generation: Generation,
+    #[serde(default)]
+    born: Generation,
+    removed: bool,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    completed: BTreeMap<ManifestId, Completion>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    failed: BTreeMap<ManifestId, FailedTask>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    avoided: BTreeMap<MemberName, String>,
+    #[serde(default)]
+    longest_grace: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lineage: Option<Lineage>,
+}
+
+impl From<Workload> for StoredWorkload {
+    fn from(
+        Workload {
+            proof,
+            spec: _,
+            home,
+            generation,
+            born,
+            removed,
+            completed,
+            failed,
+            avoided,
+            longest_grace,
+            lineage,
+        }: Workload,
+    ) -> Self {
+        Self {
+            proof,
+            home,
+            generation,
+            born,
+            removed,
+            completed,
+            failed,
+            avoided,
+            longest_grace,
+            lineage,
+        }
+    }
+}
+
+impl TryFrom<StoredWorkload> for Workload {
+    type Error = String;
+    fn try_from(stored: StoredWorkload) -> Result<Self, String> {
+        Ok(Self {
+            spec: shared::spec_in(stored.proof.read())?,
+            proof: stored.proof,
+            home: stored.home,
+            generation: stored.generation,
+            born: stored.born,
+            removed: stored.removed,
+            completed: stored.completed,
+            failed: stored.failed,
+            avoided: stored.avoided,
+            longest_grace: stored.longest_grace,
+            lineage: stored.lineage,
+        })
+    }
+}
+
+/// A placement that was taken away, until its host confirms that its objects are gone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[allow(clippy::struct_excessive_bools, reason = "the stored format")]
+pub struct Removal {
+    /// The index of the entry that took it away.
+    pub epoch: Epoch,
+    /// The workload that was placed there; one that was put later under its name is another.
+    #[serde(default)]
+    pub born: Generation,
+    /// The objects that the host keeps.
+    #[serde(default)]
+    pub keep: Keep,
+    /// Whether it stops by itself when the host's lease ends: it was placed as a `Single`.
+    #[serde(default)]
+    pub stops: bool,
+    /// Whether nothing of it runs there: its objects were only ready.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub idle: bool,
+    /// Whether it goes on as a `Single`, so that nothing of it may run there. From [`Level::MOVES`] on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub moves: bool,
+    /// Whether the workload was deleted. From [`Level::DELETIONS`] on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub deleted: bool,
+}
+
+/// One decided row: this member runs so much of the workload.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Placement {
+    /// The replicas by object, surge included.
+    pub share: Share,
+    /// The temporary part of the share.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub surge: Option<Surge>,
+    /// The fencing token: a host refuses a lower one than the last it applied.
+    pub epoch: Epoch,
+    /// The reason for this placement.
+    pub reason: Reason,
+}
+
+impl Placement {
+    /// The share without its surge.
+    #[must_use]
+    pub fn base(&self) -> Share {
+        match &self.surge {
+            Some(surge) => self.share.without(&surge.share),
+            None => self.share.clone(),
+        }
+    }
+}
+
+/// The columns of a member from [`Level::TRUST`] on.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MemberTrust {
+    /// Whether its owner still lacks the endorsement of most voting owners.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unendorsed: bool,
+    /// The rotations that led to its key, the newest first.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) links: Vec<Link>,
+    /// Its public key of age.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) recipient: Option<Arc<str>>,
+    /// The circles whose keys it has.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) circles: OrdSet<Digest>,
+    /// Whether it exists only in a simulation, which supposes that it would get the keys.
+    #[serde(skip)]
+    pub(crate) supposed: bool,
+}

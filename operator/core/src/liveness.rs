@@ -1,0 +1,7 @@
+//! Timers that decide whether members, operators and leaders are alive.
+
+pub mod active;
+pub mod election;
+pub mod fence;
+pub mod lease;
+pub mod suspicion;

@@ -1,0 +1,183 @@
+//! The fence of a pod: a process beside the application, which ends it when its member's lease is over.
+//!
+//! ```text
+//!  pod: fence ── may this workload run here? ──► an operator of this member: yes, for 4.2 s more   (Pass, signed)
+//!         └─ no such answer until then: ends the processes of the pod, and whatever is started, until there is one (Fence)
+//! ```
+//!
+//! It needs neither the API server nor the kubelet, and also holds when all operators of the member are gone: a pass ends unless it is
+//! renewed. Time counts from the request, on the clock of the pod's node, so the fence never ends later than the lease.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::id::{PrivateKey, PublicKey, Signature, WorkloadKey};
+
+/// The prefix of the signed bytes, so that no other signature of a member passes for a pass.
+const DOMAIN: &[u8] = b"hanse-fence-v1\0";
+
+/// How long a pod may run before its fence's first answer. Its processes run already only if the fence was started again. It is part of
+/// the time that a host has for the calls that stop a `Single`.
+pub const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(3);
+
+/// A fence's request to an operator of its member.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Question {
+    /// The workload whose pod it is in.
+    pub workload: WorkloadKey,
+    /// Unpredictable and used once: an earlier answer is none to this question.
+    pub nonce: String,
+}
+
+/// The permission for a workload to run in a member for some time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Pass {
+    /// For how long, in milliseconds.
+    pub left_ms: u64,
+    /// By the member's key, of the question and the time.
+    pub signature: Signature,
+}
+
+impl Pass {
+    /// An answer to `question` by the member with `key`, whose lease holds for `left`.
+    #[must_use]
+    pub fn sign(key: &PrivateKey, question: &Question, left: Duration) -> Self {
+        let left_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
+        Self {
+            left_ms,
+            signature: key.sign(&signed(question, left_ms)),
+        }
+    }
+
+    /// For how long the workload may run; `None` if the member with `key` did not answer this to `question`.
+    #[must_use]
+    pub fn left(&self, key: &PublicKey, question: &Question) -> Option<Duration> {
+        let message = signed(question, self.left_ms);
+        let is_signed = key.verifies(&message, &self.signature);
+        is_signed.then(|| Duration::from_millis(self.left_ms))
+    }
+}
+
+fn signed(question: &Question, left_ms: u64) -> Vec<u8> {
+    let Question { workload, nonce } = question;
+    let mut message = DOMAIN.to_vec();
+    message.extend(left_ms.to_be_bytes());
+    // Neither contains a line feed.
+    message.extend(format!("{workload}\n{nonce}").into_bytes());
+    message
+}
+
+/// The fence's action on the processes of its pod.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Duty {
+    /// They run.
+    Run,
+    /// They are asked to end.
+    Terminate,
+    /// They are ended.
+    Kill,
+}
+
+/// The state of a fence. All times are on one monotonic clock.
+#[derive(Debug)]
+pub struct Fence {
+    /// How long the processes may take to end after they were asked to.
+    grace: Duration,
+    /// Until when they may run.
+    ends: Duration,
+    had_pass: bool,
+}
+
+impl Fence {
+    /// A fence that starts at `now` and knows of no lease.
+    #[must_use]
+    pub fn new(grace: Duration, now: Duration) -> Self {
+        Self {
+            grace,
+            ends: now,
+            had_pass: false,
+        }
+    }
+
+    /// A question that was asked at `asked` was answered: the processes may run for `left`.
+    pub fn heard(&mut self, asked: Duration, left: Duration) {
+        self.ends = self.ends.max(asked + left);
+        self.had_pass = true;
+    }
+
+    /// Whether any question was answered, so that the application may have started.
+    #[must_use]
+    pub fn had_pass(&self) -> bool {
+        self.had_pass
+    }
+
+    /// Until when the processes may run.
+    #[must_use]
+    pub fn ends(&self) -> Duration {
+        self.ends
+    }
+
+    /// The action that is due at `now`.
+    #[must_use]
+    pub fn duty(&self, now: Duration) -> Duty {
+        if now < self.ends {
+            Duty::Run
+        } else if now < self.ends + self.grace {
+            Duty::Terminate
+        } else {
+            Duty::Kill
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn question(workload: &str, nonce: &str) -> Question {
+        Question {
+            workload: workload.parse().unwrap(),
+            nonce: nonce.into(),
+        }
+    }
+
+    #[test]
+    fn a_pass_is_for_one_question_one_time_and_one_member() {
+        let key = PrivateKey::from_seed(&[1; 32]);
+        let asked = question("acme/shop/web", "a1");
+        let pass = Pass::sign(&key, &asked, Duration::from_millis(4_200));
+        let left = |pass: &Pass, key: &PrivateKey, question| {
+            let left = pass.left(&key.public(), &question);
+            left.map(|left| left.as_millis())
+        };
+        assert_eq!(left(&pass, &key, asked.clone()), Some(4_200));
+        assert_eq!(left(&pass, &key, question("acme/shop/web", "a2")), None);
+        assert_eq!(left(&pass, &key, question("acme/shop/db", "a1")), None);
+        let other = PrivateKey::from_seed(&[2; 32]);
+        assert_eq!(left(&pass, &other, asked.clone()), None);
+        let longer = Pass {
+            left_ms: 9_000,
+            ..pass
+        };
+        assert_eq!(left(&longer, &key, asked), None);
+    }
+
+    #[test]
+    fn processes_are_asked_to_end_with_the_lease_and_killed_after_their_grace_period() {
+        let seconds = Duration::from_secs;
+        let mut fence = Fence::new(seconds(30), seconds(0));
+        assert_eq!(fence.duty(seconds(0)), Duty::Terminate);
+        fence.heard(seconds(10), seconds(5));
+        // An older answer that arrives later shortens nothing.
+        fence.heard(seconds(9), seconds(5));
+        let duties = [14, 15, 44, 45].map(|at| fence.duty(seconds(at)));
+        assert_eq!(
+            duties,
+            [Duty::Run, Duty::Terminate, Duty::Terminate, Duty::Kill]
+        );
+        fence.heard(seconds(60), seconds(5));
+        assert_eq!(fence.duty(seconds(60)), Duty::Run);
+    }
+}

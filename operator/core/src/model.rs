@@ -1,0 +1,18 @@
+//! The declarations of owners and the reports of hosts, with the rules that need no ledger.
+
+pub mod capacity;
+pub mod data;
+pub mod description;
+pub mod domain;
+pub mod grant;
+pub mod health;
+pub mod isolation;
+pub mod jurisdiction;
+pub mod price;
+pub mod reason;
+pub mod report;
+pub mod rights;
+pub mod selector;
+pub mod traffic;
+pub mod workload;
+pub mod zone;

@@ -1,0 +1,76 @@
+//! A host's report about one placement.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    data::CopyReport,
+    id::{Epoch, Generation},
+    traffic::SignedEndpoints,
+};
+
+/// How far a host has come with a placement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum PlacementPhase {
+    /// Applied and not yet as ready as it should be.
+    Applied,
+    /// Everything is there and ready.
+    Ready,
+    /// An object could not be applied; the message names it.
+    Refused,
+    /// An object is there and cannot become ready; the message names it.
+    Failed,
+    /// Stopped by the host itself, because its lease ended.
+    Stopped,
+    /// Its objects are being removed; the message names the object that remains.
+    Removing,
+}
+
+/// A host's report about one placement: soft state, never in the log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PlacementReport {
+    /// The epoch applied.
+    pub epoch: Epoch,
+    /// The generation applied.
+    pub generation: Generation,
+    /// How far it has come.
+    pub phase: PlacementPhase,
+    /// Ready replicas (or, where nothing scales, 1 when all objects are ready and 0 otherwise).
+    pub ready: u32,
+    /// Whether anything of it runs there, of whatever version. A host that does not say may.
+    #[serde(default = "may_run")]
+    pub runs: bool,
+    /// Whether some of its replicas are still to be replaced by newer ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rolls_out: bool,
+    /// The replicas that should run, if another controller decides that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub desired: Option<u32>,
+    /// That controller.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scaled_by: Option<String>,
+    /// The object that is furthest from ready, and why; empty when all are ready. At most 1,024 characters.
+    pub message: String,
+    /// The addresses for `spec.traffic`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoints: Option<Arc<SignedEndpoints>>,
+    /// The copy in a follower of `spec.data`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<Box<CopyReport>>,
+}
+
+impl PlacementReport {
+    /// Whether it is about the placement of this epoch and generation, and no earlier one.
+    #[must_use]
+    pub fn is_about(&self, epoch: Epoch, generation: Generation) -> bool {
+        self.epoch == epoch && self.generation == generation
+    }
+}
+
+/// For serde.
+fn may_run() -> bool {
+    true
+}

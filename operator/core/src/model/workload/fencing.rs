@@ -1,0 +1,307 @@
+//! The fencing of a `Single` copy, and the sidecar that a host adds to its pods ([`crate::fence`]).
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::{GroupKind, Manifest, Mode, SpecError, Stop, WorkloadSpec};
+use crate::id::{PublicKey, WorkloadKey};
+
+/// The name of the container in a pod.
+const CONTAINER: &str = "hanse-fence";
+
+const ROOT: u64 = 0;
+
+/// The component that stops a `Single` copy when its member's lease ends.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FencedBy {
+    /// The operator of its member, through the API server.
+    #[default]
+    Operator,
+    /// A container beside it too, which needs neither.
+    Sidecar,
+}
+
+/// The image and the settings of a member's fences.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FenceImage {
+    /// The image of the operator.
+    pub image: String,
+    /// Where the member's operators are reached from pods: `HOST:PORT`, several with commas.
+    pub ask: String,
+}
+
+impl WorkloadSpec {
+    /// Whether its pods have a fence of their own.
+    #[must_use]
+    pub fn has_fences(&self) -> bool {
+        self.failover.fencing == FencedBy::Sidecar
+    }
+
+    /// Whether these fences kill at the end of the lease.
+    #[must_use]
+    pub fn stops_hard(&self) -> bool {
+        self.has_fences() && self.failover.hard_stop
+    }
+
+    /// A promise that cannot be kept is refused.
+    pub(super) fn check_fencing(&self) -> Result<(), SpecError> {
+        if !self.has_fences() {
+            return Ok(());
+        }
+        if self.placement.mode != Mode::Single {
+            return Err(SpecError::FencedWithoutNeed);
+        }
+        let mut manifests = self.manifests.iter().filter(|it| !self.is_driven(it));
+        let unfenced = manifests.find_map(|it| Some((it, it.unfenced()?)));
+        unfenced.map_or(Ok(()), |(manifest, why)| {
+            let object = manifest.to_string();
+            Err(SpecError::Unfenced { object, why })
+        })
+    }
+}
+
+impl Manifest {
+    /// Why its pods cannot have a fence; `None` if they can, or if it has none.
+    fn unfenced(&self) -> Option<&'static str> {
+        if self.stop().ok().flatten() == Some(Stop::Nothing) {
+            return None;
+        }
+        let Some(pointer) = self.group_kind().pod_pointer() else {
+            return Some("is of a kind whose pods are not known");
+        };
+        let pod = self.object().pointer(pointer)?;
+        let shares = |field: &str| pod[field] == true;
+        shares("hostPID").then_some("sets `hostPID`: it would end the processes of the whole node")
+    }
+
+    /// Whether the fence of its pods would have to run as root.
+    pub(super) fn needs_root_fence(&self) -> bool {
+        let pod = self
+            .group_kind()
+            .pod_pointer()
+            .and_then(|pointer| self.object().pointer(pointer));
+        let Some(Value::Object(pod)) = pod.map(Value::from) else {
+            return false;
+        };
+        self.stop().ok().flatten() != Some(Stop::Nothing) && fence_users(&pod).contains(&ROOT)
+    }
+
+    /// Adds a fence to the pods that `object` describes, which is this manifest as it is in a host.
+    pub fn add_fence(
+        &self,
+        object: &mut Value,
+        fence: &FenceImage,
+        member: &PublicKey,
+        workload: &WorkloadKey,
+    ) {
+        self.add_fence_with_grace(object, fence, member, workload, u32::MAX);
+    }
+
+    /// Adds the fence, with a grace period of at most `most_grace` seconds.
+    pub fn add_fence_with_grace(
+        &self,
+        object: &mut Value,
+        fence: &FenceImage,
+        member: &PublicKey,
+        workload: &WorkloadKey,
+        most_grace: u32,
+    ) {
+        if self.stop().ok().flatten() == Some(Stop::Nothing) {
+            return;
+        }
+        let pod = self.group_kind().pod_pointer();
+        let pod = pod.and_then(|pointer| object.pointer_mut(pointer));
+        let Some(pod) = pod.and_then(Value::as_object_mut) else {
+            return;
+        };
+        let grace = self.grace_seconds().min(most_grace);
+        let mut first = Vec::new();
+        for user in fence_users(pod) {
+            let mut of_user = fence_container(fence, member, workload, grace, user);
+            if !first.is_empty() {
+                of_user["name"] = json!(format!("{CONTAINER}-{user}"));
+            }
+            first.push(of_user);
+        }
+        pod.insert("shareProcessNamespace".into(), json!(true));
+        let containers = pod.entry("initContainers").or_insert(Value::Null);
+        first.extend(containers.as_array().cloned().unwrap_or_default());
+        *containers = Value::Array(first);
+    }
+}
+
+/// The fence for the processes of `user`. They get `grace` seconds to end.
+pub(crate) fn fence_container(
+    fence: &FenceImage,
+    member: &PublicKey,
+    workload: &WorkloadKey,
+    grace: u32,
+    user: u64,
+) -> Value {
+    let environment = [
+        ("HANSE_FENCE_ASK", fence.ask.clone()),
+        ("HANSE_FENCE_KEY", member.to_string()),
+        ("HANSE_FENCE_WORKLOAD", workload.to_string()),
+        ("HANSE_FENCE_GRACE", format!("{grace}s")),
+    ];
+    let environment = environment.map(|(name, value)| json!({"name": name, "value": value}));
+    json!({
+        "name": CONTAINER,
+        "securityContext": security(user),
+        "image": fence.image,
+        "args": ["fence"],
+        "env": environment,
+        // It starts before the others and runs as long as they do.
+        "restartPolicy": "Always",
+        // The others start only once it is known that they may.
+        "startupProbe": {
+            "exec": {"command": ["/usr/local/bin/hanse-operator", "fence", "--once"]},
+            "periodSeconds": 1, "timeoutSeconds": 3, "failureThreshold": 60,
+        },
+        "resources": {"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"memory": "64Mi"}},
+    })
+}
+
+/// The strategic merge patch that takes the fence off the pods that `object` describes; `None` if they have none. Pods of an object that
+/// stays without its workload would be ended by it.
+#[must_use]
+pub fn without_fence(object: &Value) -> Option<Value> {
+    let pointer = GroupKind::of(object).pod_pointer()?;
+    let deletions: Vec<_> = fences(object.pointer(pointer)?)
+        .map(|fence| json!({"name": fence["name"], "$patch": "delete"}))
+        .collect();
+    if deletions.is_empty() {
+        return None;
+    }
+    let pod = json!({"initContainers": deletions});
+    let mut fields: Vec<_> = pointer.split('/').skip(1).collect();
+    fields.reverse();
+    Some(
+        fields
+            .into_iter()
+            .fold(pod, |inner, field| json!({ field: inner })),
+    )
+}
+
+/// `wanted` with the fences that the pods of `live` have; `None` if these are up to date or must not be kept.
+///
+/// The fences name the operator's image, so without this every operator upgrade would restart the application. A fence is not kept if no
+/// pod is ready, if it names other operators or another workload, or if a manager other than `manager` has edited it.
+#[must_use]
+pub fn with_running_fences(wanted: &Value, live: &Value, manager: &str) -> Option<Value> {
+    let pointer = GroupKind::of(wanted).pod_pointer()?;
+    let running: Vec<_> = fences(live.pointer(pointer)?).collect();
+    let current: Vec<_> = fences(wanted.pointer(pointer)?).collect();
+    let (old, new) = (running.first()?, current.first()?);
+    let is_current =
+        running.len() == current.len() && old["image"] == new["image"] && old["env"] == new["env"];
+    let is_edited = items(&live["metadata"]["managedFields"]).any(|entry| {
+        entry["manager"] != manager && entry["fieldsV1"].to_string().contains(CONTAINER)
+    });
+    if is_current
+        || is_edited
+        || !has_pods_to_spare(live)
+        || !terms(old).eq(terms(new))
+        || addresses(old).is_disjoint(&addresses(new))
+    {
+        return None;
+    }
+    let mut kept = wanted.clone();
+    let containers = kept.pointer_mut(pointer)?["initContainers"].as_array_mut()?;
+    containers.retain(|container| !is_fence(container));
+    containers.splice(..0, running.into_iter().cloned());
+    Some(kept)
+}
+
+/// Whether two versions of an object make the same pods.
+#[must_use]
+pub fn has_same_pods(one: &Value, other: &Value) -> bool {
+    let Some(spec) = GroupKind::of(one).pod_pointer() else {
+        return true;
+    };
+    let template = spec
+        .strip_suffix("/spec")
+        .filter(|parent| !parent.is_empty())
+        .unwrap_or(spec);
+    one.pointer(template) == other.pointer(template)
+}
+
+/// Whether a new fence would do harm. Where no pod is ready, the old fence may be the cause. The pods of a Job cannot change.
+fn has_pods_to_spare(live: &Value) -> bool {
+    let status = &live["status"];
+    let ready = status["readyReplicas"]
+        .as_u64()
+        .or_else(|| status["numberReady"].as_u64());
+    ready > Some(0) || live["kind"] == "Job" || live["kind"] == "Pod"
+}
+
+/// The addresses at which a fence asks the operators.
+fn addresses(fence: &Value) -> BTreeSet<&str> {
+    let lists = items(&fence["env"]).filter(|variable| variable["name"] == "HANSE_FENCE_ASK");
+    lists
+        .filter_map(|variable| variable["value"].as_str())
+        .flat_map(|list| list.split(','))
+        .collect()
+}
+
+/// The settings of a fence other than the addresses of the operators.
+fn terms(fence: &Value) -> impl Iterator<Item = &Value> {
+    items(&fence["env"]).filter(|variable| variable["name"] != "HANSE_FENCE_ASK")
+}
+
+fn fences(pod: &Value) -> impl Iterator<Item = &Value> {
+    items(&pod["initContainers"]).filter(|container| is_fence(container))
+}
+
+fn is_fence(container: &Value) -> bool {
+    let name = container["name"].as_str().unwrap_or_default();
+    name == CONTAINER
+        || name
+            .rsplit_once('-')
+            .is_some_and(|(prefix, user)| prefix == CONTAINER && user.parse::<u64>().is_ok())
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// The users that each need a fence: a process may signal the processes of its own user. Root alone, if a container runs as root or its
+/// image decides. Init containers count: some run as long as the others, and a migration must end too.
+pub(crate) fn fence_users(pod: &Map<String, Value>) -> BTreeSet<u64> {
+    let of_pod = pod
+        .get("securityContext")
+        .and_then(|it| it["runAsUser"].as_u64());
+    let lists = ["initContainers", "containers"].into_iter();
+    let containers = lists.filter_map(|list| pod.get(list)).flat_map(items);
+    let users: BTreeSet<_> = containers
+        .map(|it| {
+            it["securityContext"]["runAsUser"]
+                .as_u64()
+                .or(of_pod)
+                .unwrap_or(ROOT)
+        })
+        .collect();
+    if users.is_empty() || users.contains(&ROOT) {
+        [ROOT].into()
+    } else {
+        users
+    }
+}
+
+/// The security context of a fence. Only that of root breaks the pod security level `Restricted`.
+fn security(user: u64) -> Value {
+    let capabilities = if user == ROOT {
+        json!({"drop": ["ALL"], "add": ["KILL"]})
+    } else {
+        json!({"drop": ["ALL"]})
+    };
+    json!({
+        "runAsUser": user, "runAsNonRoot": user != ROOT, "capabilities": capabilities,
+        "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "seccompProfile": {"type": "RuntimeDefault"},
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,5 @@
+//! Questions from the CLI, and their answers.
+
+pub mod checkup;
+pub mod inquiry;
+pub mod trial;
