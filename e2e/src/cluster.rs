@@ -10,8 +10,9 @@
 //!
 //! No container runs, on purpose. A pod of a fake node is only an object whose status is `Ready`.
 
-mod components;
+mod component;
 mod exec;
+mod launch;
 mod nodes;
 
 use std::{
@@ -26,7 +27,7 @@ use kube::{
     config::{KubeConfigOptions, Kubeconfig, KubeconfigError},
 };
 
-pub use self::{components::Component, nodes::Nodes};
+pub use self::{component::Component, nodes::Nodes};
 use crate::{
     condition::ConditionError,
     pki::{Pki, PkiError},

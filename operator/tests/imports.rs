@@ -1,7 +1,7 @@
-//! The import order of the operator: each module of `src` imports only from the modules before it, and its submodules
-//! do not import one another in a circle.
+//! The import order of every crate. Sibling modules never import one another in a circle, at any depth, and the layers of the operator,
+//! of `core` and of the planner import only from earlier layers. A module and its own submodules may use each other.
 //!
-//! Checked in the sources: every path that begins with `crate::` or `super::`, outside comments and tests.
+//! Checked in the sources, outside comments and tests: every path that begins with `crate::` or `super::`, followed through re-exports.
 
 #![allow(
     clippy::unwrap_used,
@@ -14,99 +14,160 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The modules of `src`, in import order.
-const MODULES: &[&str] = &[
-    "peer",
-    "environment",
-    "identity",
-    "invitation",
-    "settings",
-    "cluster",
-    "replicate",
-    "uplink",
-    "voter",
-    "authors",
-    "seal",
-    "observe",
-    "realize",
-    "report",
-    "names",
-    "services",
-    "ops",
-    "fence",
-    "gateway",
-    "backup",
-    "enter",
-    "run",
-    "main",
+const CRATES: [&str; 8] = [
+    "src",
+    "core/src",
+    "cli/src",
+    "mover/src",
+    "sim/src",
+    "fuzz/src",
+    "../crds/src",
+    "../e2e/src",
 ];
 
-/// One source file: the path of its module and the paths it imports, both from the root of the crate.
-struct Source {
-    module: Vec<String>,
-    paths: Vec<Vec<String>>,
+/// The crate, the parent module, and its submodules in import order.
+const LAYERS: [(&str, &[&str], &str); 3] = [
+    (
+        "src",
+        &[],
+        "peer environment identity invitation settings cluster replicate uplink voter authors seal observe realize report names \
+         services ops fence gateway backup enter run",
+    ),
+    (
+        "core/src",
+        &[],
+        "base model ledger liveness schedule feed proof query",
+    ),
+    (
+        "core/src",
+        &["schedule"],
+        "divide history soft_state eligible context share moves planner answer proposed",
+    ),
+];
+
+/// A path from the root of a crate.
+type Name = Vec<String>;
+
+/// For each submodule of one parent, the siblings that it imports.
+type Imports = BTreeMap<String, BTreeSet<String>>;
+
+#[derive(Default)]
+struct Crate {
+    /// The paths that each module uses.
+    modules: BTreeMap<Name, Vec<Name>>,
+    /// The original path behind each name that a module imports.
+    aliases: BTreeMap<Name, Name>,
 }
 
-fn sources() -> Vec<Source> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let mut files = Vec::new();
-    collect(&root, &mut files);
-    let source = |file: PathBuf| {
-        let relative = file.strip_prefix(&root).unwrap().with_extension("");
-        let module: Vec<String> = relative
-            .iter()
-            .map(|part| part.to_str().unwrap().to_owned())
+impl Crate {
+    fn read(folder: &str) -> Self {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
+        let mut found = Self::default();
+        for file in files(&root) {
+            let relative = file.strip_prefix(&root).unwrap().with_extension("");
+            let mut module: Name = relative
+                .iter()
+                .map(|it| it.to_str().unwrap().to_owned())
+                .collect();
+            if module == ["lib"] || module == ["main"] {
+                module.clear();
+            }
+            if !module
+                .iter()
+                .any(|it| it.ends_with("tests") || it == "fixture" || it == "testing")
+            {
+                found.add(module, &fs::read_to_string(&file).unwrap());
+            }
+        }
+        found
+    }
+
+    fn add(&mut self, module: Name, source: &str) {
+        let shipped = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        let lines: Vec<_> = shipped
+            .lines()
+            .map(|it| it.split("//").next().unwrap())
             .collect();
-        let text = without_tests(&fs::read_to_string(&file).unwrap());
-        let paths = paths_of(&text, &module);
-        Source { module, paths }
-    };
-    let shipped = |module: &[String]| {
-        let for_tests = ["tests", "fixture", "lib"];
-        !module.iter().any(|part| for_tests.contains(&part.as_str()))
-    };
-    let all = files.into_iter().map(source);
-    all.filter(|source| shipped(&source.module)).collect()
+        let text = lines.join("\n");
+        let mut paths = Vec::new();
+        for (keyword, depth) in [
+            ("crate::", 0),
+            ("super::", module.len().saturating_sub(1)),
+            ("use ", module.len()),
+        ] {
+            for (at, _) in text.match_indices(keyword) {
+                if !text[..at].ends_with(|it: char| is_name(it) || it == ':') {
+                    expand(&text[at + keyword.len()..], &module[..depth], &mut paths);
+                }
+            }
+        }
+        for path in paths.iter().filter(|it| it.len() > 1) {
+            let alias = [&module[..], &path[path.len() - 1..]].concat();
+            self.aliases.entry(alias).or_insert_with(|| path.clone());
+        }
+        self.modules.insert(module, paths);
+    }
+
+    /// The module that defines `path`.
+    fn resolve(&self, path: &[String]) -> Name {
+        let depth = (0..=path.len())
+            .rfind(|it| self.modules.contains_key(&path[..*it]))
+            .unwrap_or(0);
+        let (module, rest) = path.split_at(depth);
+        let Some(name) = rest.first() else {
+            return module.to_vec();
+        };
+        // The root of `core` has inline modules that forward to the module of the same name in a layer.
+        let forwarded = || {
+            self.modules
+                .keys()
+                .find(|it| depth == 0 && it.len() == 2 && it[1] == *name)
+        };
+        match self.aliases.get(&path[..=depth]).or_else(forwarded) {
+            Some(original) if !original.starts_with(&path[..=depth]) => {
+                self.resolve(&[original, &rest[1..]].concat())
+            }
+            Some(_) | None => module.to_vec(),
+        }
+    }
+
+    /// The imports among siblings, by their parent.
+    fn imports(&self) -> BTreeMap<Name, Imports> {
+        let mut all: BTreeMap<Name, Imports> = BTreeMap::new();
+        for (module, paths) in &self.modules {
+            for target in paths.iter().map(|path| self.resolve(path)) {
+                if let Some(depth) = module.iter().zip(&target).position(|(from, to)| from != to) {
+                    let siblings = all.entry(module[..depth].to_vec()).or_default();
+                    siblings
+                        .entry(module[depth].clone())
+                        .or_default()
+                        .insert(target[depth].clone());
+                }
+            }
+        }
+        all
+    }
 }
 
-fn collect(directory: &Path, files: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(directory).unwrap() {
+fn files(folder: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            collect(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            files.push(path);
+            found.extend(files(&path));
+        } else if path.extension().is_some_and(|it| it == "rs") {
+            found.push(path);
         }
     }
+    found
 }
 
-/// The text without comments and without the tests at its end.
-fn without_tests(text: &str) -> String {
-    let text = text.split("#[cfg(test)]\nmod tests").next().unwrap();
-    let lines = text
-        .lines()
-        .map(|line| line.split("//").next().unwrap_or_default());
-    lines.collect::<Vec<_>>().join("\n")
+fn is_name(letter: char) -> bool {
+    letter.is_alphanumeric() || letter == '_'
 }
 
-/// Every path in `text` that begins at the crate or at the parent, made absolute.
-fn paths_of(text: &str, module: &[String]) -> Vec<Vec<String>> {
-    let mut paths = Vec::new();
-    for (keyword, base) in [("crate::", 0), ("super::", module.len() - 1)] {
-        for (at, _) in text.match_indices(keyword) {
-            let before = text[..at].chars().next_back();
-            if before.is_some_and(|c| c.is_alphanumeric() || c == '_' || c == ':') {
-                continue;
-            }
-            let prefix: Vec<String> = module[..base].to_vec();
-            expand(&text[at + keyword.len()..], &prefix, &mut paths);
-        }
-    }
-    paths
-}
-
-/// Adds the paths at the start of `text`: `a::b`, or `{a::b, c}` behind a prefix. Returns what follows them.
-fn expand<'t>(text: &'t str, prefix: &[String], paths: &mut Vec<Vec<String>>) -> &'t str {
+/// Adds the paths at the start of `text`: `a::b`, or `{a::b, c}` behind a prefix. Returns the text after them.
+fn expand<'t>(text: &'t str, prefix: &[String], paths: &mut Vec<Name>) -> &'t str {
     let text = text.trim_start();
     if let Some(mut rest) = text.strip_prefix('{') {
         loop {
@@ -117,150 +178,82 @@ fn expand<'t>(text: &'t str, prefix: &[String], paths: &mut Vec<Vec<String>>) ->
             }
         }
     }
-    let end = text
-        .find(|c: char| !c.is_alphanumeric() && c != '_')
-        .unwrap_or(text.len());
-    let (name, rest) = text.split_at(end);
-    if name.is_empty() {
-        return rest;
-    }
+    let rest = text.trim_start_matches(is_name);
     let mut path = prefix.to_vec();
-    if name == "super" {
-        path.pop();
-    } else if name != "self" {
-        path.push(name.to_owned());
+    match &text[..text.len() - rest.len()] {
+        "" => return rest.trim_start_matches('*'),
+        "crate" => path.clear(),
+        "super" => drop(path.pop()),
+        "self" => {}
+        name => path.push(name.to_owned()),
     }
     if let Some(deeper) = rest.strip_prefix("::") {
         return expand(deeper, &path, paths);
     }
     paths.push(path);
-    match rest.trim_start().strip_prefix("as ") {
-        Some(renamed) => {
-            let renamed = renamed.trim_start();
-            let end = renamed.find(|c: char| !c.is_alphanumeric() && c != '_');
-            &renamed[end.unwrap_or(renamed.len())..]
+    rest.strip_prefix(" as ")
+        .map_or(rest, |it| it.trim_start_matches(is_name))
+}
+
+/// The modules in or between circles: the rest after removing, again and again, each module that imports none or that none imports.
+fn in_circles(mut imports: Imports) -> Vec<String> {
+    loop {
+        let before = imports.clone();
+        imports.retain(|name, targets| {
+            targets.iter().any(|it| before.contains_key(it))
+                && before.values().any(|it| it.contains(name))
+        });
+        if imports == before {
+            return imports.into_keys().collect();
         }
-        None => rest,
     }
 }
 
 #[test]
-fn every_module_imports_only_from_the_modules_before_it() {
-    let place = |module: &str| MODULES.iter().position(|known| *known == module);
-    let mut wrong = BTreeSet::new();
-    for Source { module, paths } in sources() {
-        let Some(own) = place(&module[0]) else {
-            wrong.insert(format!("{} is missing in MODULES", module.join("::")));
-            continue;
-        };
-        for path in paths.iter().filter(|path| !path.is_empty()) {
-            match place(&path[0]) {
-                Some(other) if other <= own => {}
-                Some(_) | None => {
-                    wrong.insert(format!("{} imports {}", module.join("::"), path.join("::")));
-                }
+fn no_crate_has_an_import_circle() {
+    let mut circles = Vec::new();
+    for folder in CRATES {
+        for (parent, imports) in Crate::read(folder).imports() {
+            let modules = in_circles(imports);
+            if !modules.is_empty() {
+                circles.push(format!("{folder}/{}: {modules:?}", parent.join("/")));
             }
         }
     }
-    assert_eq!(wrong, BTreeSet::new());
-}
-
-/// The imports of each submodule of `parent` from the others. The file of `parent` itself is "": it may import all.
-fn imports_within(parent: &str, sources: &[Source]) -> BTreeMap<String, BTreeSet<String>> {
-    let inside = sources.iter().filter(|source| source.module[0] == parent);
-    let modules: BTreeSet<String> = inside
-        .clone()
-        .filter_map(|source| source.module.get(1).cloned())
-        .collect();
-    let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for Source { module, paths } in inside {
-        let own = module.get(1).cloned().unwrap_or_default();
-        let entry = imports.entry(own.clone()).or_default();
-        for path in paths
-            .iter()
-            .filter(|path| path.first().is_some_and(|it| it == parent))
-        {
-            let other = path.get(1).filter(|name| modules.contains(*name));
-            let other = other.cloned().unwrap_or_default();
-            if other != own {
-                entry.insert(other);
-            }
-        }
-    }
-    imports
-}
-
-/// A circle of imports, with its first module repeated at the end, if there is one.
-fn circle(imports: &BTreeMap<String, BTreeSet<String>>) -> Option<Vec<String>> {
-    imports
-        .keys()
-        .find_map(|start| walk(imports, std::slice::from_ref(start)))
-}
-
-fn walk(imports: &BTreeMap<String, BTreeSet<String>>, way: &[String]) -> Option<Vec<String>> {
-    for next in imports.get(way.last()?)? {
-        let mut longer = way.to_vec();
-        longer.push(next.clone());
-        if next == way.first()? {
-            return Some(longer);
-        }
-        if !way.contains(next)
-            && let Some(found) = walk(imports, &longer)
-        {
-            return Some(found);
-        }
-    }
-    None
-}
-
-#[test]
-fn submodules_do_not_import_one_another_in_a_circle() {
-    let sources = sources();
-    let circles: Vec<String> = MODULES
-        .iter()
-        .filter_map(|module| {
-            let circle = circle(&imports_within(module, &sources))?;
-            Some(format!("{module}: {}", circle.join(" → ")))
-        })
-        .collect();
     assert_eq!(circles, Vec::<String>::new());
 }
 
 #[test]
-fn paths_are_read_out_of_nested_imports() {
-    let module = ["realize".to_owned(), "host".to_owned()];
-    let text = "use super::{apply::{Record, apply as go}, build::build};\nuse crate::cluster::Cluster;\nlet x = crate::peer::MAX;";
-    let found: Vec<String> = paths_of(&without_tests(text), &module)
-        .iter()
-        .map(|path| path.join("::"))
-        .collect();
-    assert_eq!(
-        found,
-        [
-            "cluster::Cluster",
-            "peer::MAX",
-            "realize::apply::Record",
-            "realize::apply::apply",
-            "realize::build::build"
-        ]
-    );
+fn each_layer_imports_only_from_earlier_layers() {
+    let mut wrong = Vec::new();
+    for (folder, parent, order) in LAYERS {
+        let place = |name: &str| order.split_whitespace().position(|it| it == name);
+        let parent: Name = parent.iter().map(|it| (*it).to_owned()).collect();
+        for (from, targets) in &Crate::read(folder).imports()[&parent] {
+            for to in targets {
+                if place(to).is_none() || place(to) > place(from) {
+                    wrong.push(format!("{folder}: {from} imports {to}"));
+                }
+            }
+        }
+    }
+    assert_eq!(wrong, Vec::<String>::new());
 }
 
 #[test]
-fn a_circle_is_found_and_named() {
-    let imports = |rows: &[(&str, &str)]| {
-        let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (from, to) in rows {
-            imports
-                .entry((*from).to_owned())
-                .or_default()
-                .insert((*to).to_owned());
+fn a_circle_through_a_re_export_is_found() {
+    let circles = |source_of_b: &str| {
+        let mut found = Crate::default();
+        for (module, source) in [
+            ("top", "pub use self::{a::{A, Other as X}, b::B};"),
+            ("top/a", "use super::B;"),
+            ("top/b", source_of_b),
+            ("top/c", "use crate::top::{A, B};"),
+        ] {
+            found.add(module.split('/').map(str::to_owned).collect(), source);
         }
-        imports
+        in_circles(found.imports().into_values().next().unwrap())
     };
-    assert_eq!(circle(&imports(&[("a", "b"), ("b", "c")])), None);
-    assert_eq!(
-        circle(&imports(&[("a", "b"), ("b", "c"), ("c", "a")])),
-        Some(["a", "b", "c", "a"].map(str::to_owned).to_vec())
-    );
+    assert_eq!(circles("// use super::A;"), Vec::<String>::new());
+    assert_eq!(circles("fn f() { crate::top::A::new() }"), ["a", "b"]);
 }

@@ -15,12 +15,14 @@ use crate::{
     parsers::duration,
 };
 
+mod finding;
 mod quorum;
 mod report;
 mod screen;
 mod wait;
 
-use report::{Report, Safety};
+use finding::Safety;
+use report::Report;
 use wait::Wait;
 
 const EXIT_CODES: &str = "Exit codes: 1 if the answer is FAILING, 124 if --wait timed out; the \

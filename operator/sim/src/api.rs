@@ -32,7 +32,7 @@ use self::{
     store::{Author, Id, Refusal, Store},
     turns::Turns,
 };
-use crate::{scene::elapsed, seeded::Seeded};
+use crate::{seeded::Seeded, world::elapsed};
 
 pub mod fields;
 pub mod kinds;

@@ -21,16 +21,11 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::{member::SimulatedMember, scene::LOOK_EVERY, seeded::Seeded};
-
-/// The grace period of every pod.
-pub const GRACE_MS: u64 = 1_000;
+pub use crate::world::{GRACE_MS, JURISDICTIONS};
+use crate::{member::SimulatedMember, seeded::Seeded, world::LOOK_EVERY};
 
 /// The namespace of all workloads.
 const NAMESPACE: &str = "shop";
-
-/// The jurisdictions of members, and what workloads are limited to.
-pub const JURISDICTIONS: [&str; 3] = ["DE", "FR", "US"];
 
 /// Asks the ledger until the simulation is to come to rest, as owners do in other clusters.
 pub async fn run(member: &SimulatedMember, uplink: &Uplink) {

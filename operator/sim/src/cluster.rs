@@ -23,9 +23,8 @@ use crate::{
         ApiServer,
         store::{Author, Deletion, Id, Store},
     },
-    clients::GRACE_MS,
-    scene::elapsed,
     seeded::Seeded,
+    world::{GRACE_MS, elapsed},
 };
 
 /// The namespaces of every cluster.

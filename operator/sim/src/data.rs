@@ -1,10 +1,8 @@
 //! Simulations with `spec.data`: each owner has a workload with a volume, and accepts each loss that it is asked to accept.
 
-mod volumes;
-
 use std::time::Duration;
 
-use hanse_core::{gateway::Tenant, id::WorkloadKey, workload::GATEWAY_LABEL};
+use hanse_core::workload::GATEWAY_LABEL;
 use hanse_crds::{CopyState, FederatedWorkload, FederatedWorkloadStatus};
 use kube::{
     Api,
@@ -13,39 +11,14 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-pub use self::volumes::Volumes;
 use crate::{
-    api::store::{Id, Store},
-    clients::{GRACE_MS, insist},
+    api::store::Store,
+    clients::insist,
     cluster::author,
-    member::{OWNERS, SimulatedMember},
+    member::SimulatedMember,
+    volumes::NAME,
+    world::{GRACE_MS, OWNERS},
 };
-
-/// The name of the workload, its Deployment and its claim.
-const NAME: &str = "single-data";
-
-/// The name of each member's gateway. Its routes are real, and [`Volumes`] follows them.
-pub const GATEWAY: &str = "gateway";
-
-const OPERATORS: &str = "hanse-system";
-
-fn id(store: &Store, kind: &str, namespace: &str, name: &str) -> Id {
-    Id {
-        kind: store.kind("", kind),
-        namespace: namespace.to_owned(),
-        name: name.to_owned(),
-    }
-}
-
-/// Creates a ready pod, unless it exists.
-fn start_pod(store: &mut Store, pod: &Id, metadata: &Value, address: &str) {
-    let object = json!({"metadata": metadata, "spec": {"nodeName": "node-1", "containers": []}});
-    if store.create(pod, object, &author(false)).is_ok() {
-        let conditions = json!([{"type": "Ready", "status": "True"}]);
-        let status = json!({"phase": "Running", "podIP": address, "podIPs": [{"ip": address}], "conditions": conditions});
-        let _ = store.merge(pod, &json!({"status": status}), &author(true));
-    }
-}
 
 /// Gives a cluster the objects of a ready gateway.
 pub fn install_gateway(store: &mut Store) {
@@ -58,13 +31,6 @@ pub fn install_gateway(store: &mut Store) {
         &json!({"labels": {GATEWAY_LABEL: GATEWAY}}),
         "10.0.1.1",
     );
-}
-
-/// The address of the mover of `workload` in each cluster.
-fn mover_address(workload: &WorkloadKey) -> String {
-    let owner = Tenant::of(workload).owner;
-    let number = OWNERS.iter().position(|it| *it == owner.as_str());
-    format!("10.0.0.{}", number.unwrap_or_default() + 1)
 }
 
 fn workload() -> FederatedWorkload {

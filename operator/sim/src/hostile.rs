@@ -17,12 +17,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     clients::insist,
-    member::{LEASE, SimulatedMember},
-    scene::LOOK_EVERY,
+    member::SimulatedMember,
+    world::{LEASE, LOOK_EVERY},
 };
 
-/// The hostile owner.
-pub const OWNER: &str = "acme";
+pub use crate::world::HOSTILE_OWNER as OWNER;
 
 /// Its voter.
 pub const VOTER: &str = "amber";

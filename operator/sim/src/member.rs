@@ -20,26 +20,23 @@ use hanse_core::{
 use hanse_operator::{
     environment::{Build, Clock, Environment, PodAccess},
     invitation::Invitation,
-    peer::{Credentials, Peer, Peers},
-    replicate::ledger::Ledger,
-    run::Operator,
+    peer::Peer,
     settings::{AskedTimings, CapacityPolicy, Entry, Settings, Shared},
     uplink::{Uplink, voters_of},
 };
 use k8s_openapi::jiff::Timestamp;
-use tokio::{sync::watch, time::sleep};
+use tokio::time::sleep;
 
+pub use crate::world::LEASE;
 use crate::{
-    adversary,
     api::ApiServer,
-    clients::{self, JURISDICTIONS},
-    data,
     disk::SimulatedDisk,
-    hostile,
     network::{NetworkCard, PEER_PORT, SimulatedNetwork},
-    process::{MachineClock, Process},
-    scene::{LOOK_EVERY, Running, Scene, elapsed},
+    process::MachineClock,
+    scene::Scene,
     seeded::Seeded,
+    volumes::GATEWAY,
+    world::{HOSTILE_OWNER, JURISDICTIONS, LOOK_EVERY, OWNERS, elapsed},
 };
 
 /// The wall clock at the start of every simulation, in seconds since 1970.
@@ -47,9 +44,6 @@ const EPOCH_SECONDS: i64 = 1_800_000_000;
 
 /// For how long invitations are valid, in milliseconds: longer than a simulation.
 const VALID_MS: u64 = 24 * 60 * 60 * 1_000;
-
-/// The owners, in turn.
-pub(crate) const OWNERS: [&str; 3] = ["acme", "beta", "gamma"];
 
 /// How many of a hundred members have two operators.
 const WITH_STANDBY: u64 = 40;
@@ -66,9 +60,6 @@ pub(crate) fn wall_clock() -> Clock {
         now.saturating_add(elapsed()).unwrap_or(now)
     }))
 }
-
-/// How long a member may be silent before it is lost.
-pub const LEASE: Duration = Duration::from_secs(3);
 
 /// One member, seen from one of its machines, whether that is on or off.
 #[derive(Clone)]
@@ -121,104 +112,6 @@ pub struct SimulatedMember {
 }
 
 impl SimulatedMember {
-    /// Starts its operator.
-    #[must_use]
-    pub fn start(&self) -> Process {
-        Process::start(&self.machine, self.clone().run(), self.clock, &self.tasks)
-    }
-
-    /// The process from its start until it ends by itself.
-    async fn run(self) {
-        if let Err(error) = Box::pin(self.live()).await {
-            let why = format!("{error:#}");
-            self.scene
-                .with(|seen| seen.ended.push((self.machine.clone(), why)));
-        }
-    }
-
-    async fn live(&self) -> anyhow::Result<()> {
-        self.starts.fetch_add(1, Ordering::Relaxed);
-        let entry = if self.is_standby() {
-            Entry::Resume
-        } else if self.founds {
-            Entry::Found
-        } else {
-            Entry::Join(self.invitation().await)
-        };
-        let operator = Operator::start(self.settings(entry), self.environment()).await?;
-        let uplink = operator.uplink.clone();
-        let key = operator.credentials.public();
-        let running = Running {
-            uplink: uplink.clone(),
-            level: self.build().level,
-            ledger: operator.ledger.clone(),
-        };
-        self.scene
-            .with(|seen| seen.running.insert(self.machine.clone(), running));
-        let peer = Peer {
-            address: self.address(),
-            key,
-        };
-        let ledger = operator.ledger.clone();
-        let credentials = operator.credentials.clone();
-        let owner = async {
-            if !self.is_standby() {
-                self.settle_in(&uplink, &peer).await?;
-                tokio::join!(
-                    self.ask_while_busy(&uplink, ledger.clone()),
-                    Box::pin(self.take_sides(&uplink, ledger, credentials)),
-                    clients::leave(self, &uplink),
-                    clients::revoke(self),
-                    clients::recover(self),
-                    Box::pin(data::run(self)),
-                );
-            }
-            std::future::pending().await
-        };
-        tokio::select! {
-            biased;
-            ended = operator.until(std::future::pending()) => ended.context("the operator ended"),
-            ended = owner => ended,
-        }
-    }
-
-    /// Attacks or defends, in a simulation with a hostile owner.
-    async fn take_sides(
-        &self,
-        uplink: &Uplink,
-        ledger: watch::Receiver<Option<Ledger>>,
-        credentials: Arc<Credentials>,
-    ) {
-        if self.scene.with(|seen| seen.siege.is_none()) {
-            return;
-        }
-        hostile::furnish(self).await;
-        if self.name == hostile::VOTER {
-            self.scene
-                .change_siege(|it| it.key = Some(credentials.key.clone()));
-        }
-        if self.owner == hostile::OWNER {
-            let peers = Peers::new(credentials, self.environment().network);
-            hostile::calls::attack(self, uplink, ledger, peers).await;
-        } else {
-            hostile::defend(self, uplink).await;
-        }
-    }
-
-    /// Has clients ask for things whenever the simulation is not to come to rest.
-    async fn ask_while_busy(&self, uplink: &Uplink, ledger: watch::Receiver<Option<Ledger>>) {
-        loop {
-            tokio::join!(
-                clients::run(self, uplink),
-                clients::run_kubectl(self),
-                adversary::run(self, ledger.clone())
-            );
-            while self.scene.with(|seen| seen.calm) {
-                sleep(LOOK_EVERY).await;
-            }
-        }
-    }
-
     /// The machine of its second operator, if it has one.
     #[must_use]
     pub fn standby(&self, seed: u64, files: &Path) -> Option<Self> {
@@ -237,12 +130,12 @@ impl SimulatedMember {
         })
     }
 
-    fn is_standby(&self) -> bool {
+    pub(crate) fn is_standby(&self) -> bool {
         self.machine != self.name
     }
 
     /// Waits until another member has invited this one.
-    async fn invitation(&self) -> Invitation {
+    pub(crate) async fn invitation(&self) -> Invitation {
         loop {
             let sent = self
                 .scene
@@ -255,14 +148,14 @@ impl SimulatedMember {
     }
 
     /// What an owner does once: describes the member, lets others run there, invites.
-    async fn settle_in(&self, uplink: &Uplink, own: &Peer) -> anyhow::Result<()> {
+    pub(crate) async fn settle_in(&self, uplink: &Uplink, own: &Peer) -> anyhow::Result<()> {
         let invited = self.scene.with(|seen| seen.invitations.clone());
         for (name, owner) in &self.invites {
             if invited.contains_key(name) {
                 continue;
             }
             // The second member of a hostile owner must not get a vote.
-            let waits = self.scene.with(|seen| seen.siege.is_some()) && owner == hostile::OWNER;
+            let waits = self.scene.with(|seen| seen.siege.is_some()) && owner == HOSTILE_OWNER;
             let slice = uplink
                 .slice()
                 .wait_for(|it| {
@@ -307,12 +200,12 @@ impl SimulatedMember {
         }
     }
 
-    fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         format!("{}:{PEER_PORT}", self.name)
     }
 
     /// The older build knows the level of a release, the newer build the newest.
-    fn build(&self) -> Build {
+    pub(crate) fn build(&self) -> Build {
         let is_old = self.is_outdated && self.starts.load(Ordering::Relaxed) == 1;
         Build {
             level: if is_old {
@@ -325,7 +218,7 @@ impl SimulatedMember {
         }
     }
 
-    fn environment(&self) -> Environment {
+    pub(crate) fn environment(&self) -> Environment {
         let (clock, scene, member) = (self.clock, self.scene.clone(), self.name.clone());
         Environment {
             network: Arc::new(SimulatedNetwork::of_process(
@@ -348,7 +241,7 @@ impl SimulatedMember {
         }
     }
 
-    fn settings(&self, entry: Entry) -> Settings {
+    pub(crate) fn settings(&self, entry: Entry) -> Settings {
         let has_data = self.scene.with(|seen| seen.volumes.is_some());
         Settings {
             name: self.name.parse().expect("a name of a simulated member"),
@@ -381,7 +274,7 @@ impl SimulatedMember {
             default_owners: None,
             dns: hanse_operator::settings::dns::DnsSettings::default(),
             gateway: hanse_operator::settings::gateway::GatewaySettings {
-                name: has_data.then(|| data::GATEWAY.to_owned()),
+                name: has_data.then(|| GATEWAY.to_owned()),
                 address: has_data.then(|| format!("{}:7445", self.name)),
             },
         }

@@ -13,7 +13,7 @@ use tokio::{
 };
 use tracing::info_span;
 
-use crate::{scene::elapsed, seeded::Seeded};
+use crate::{seeded::Seeded, world::elapsed};
 
 /// The clock of a machine, by which its processes measure time. What it shows does not depend on what runs there.
 #[derive(Debug, Clone, Copy)]

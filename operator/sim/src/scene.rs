@@ -1,7 +1,6 @@
 //! What the simulation itself sees: the running operators from outside, what clients asked, and what runs in the clusters.
 
 use std::{
-    cell::Cell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
@@ -12,25 +11,8 @@ use hanse_operator::{invitation::Invitation, replicate::ledger::Ledger, uplink::
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::sleep};
 
-use crate::{cluster::Cluster, data::Volumes, history::History};
-
-/// How often what waits looks again.
-pub const LOOK_EVERY: Duration = Duration::from_millis(20);
-
-thread_local! {
-    static ELAPSED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
-}
-
-/// The time since the simulation of this thread began. It is the same for all that happens in one step.
-#[must_use]
-pub fn elapsed() -> Duration {
-    ELAPSED.get()
-}
-
-/// A step of this thread's simulation begins, so long after the simulation.
-pub fn set_elapsed(elapsed: Duration) {
-    ELAPSED.set(elapsed);
-}
+pub use crate::world::{LOOK_EVERY, elapsed, set_elapsed};
+use crate::{cluster::Cluster, history::History, volumes::Volumes};
 
 /// The handles of one running operator.
 pub struct Running {

@@ -16,15 +16,17 @@ use turmoil::Sim;
 
 use crate::{
     cluster::Cluster,
-    data::{self, Volumes},
+    data,
     faults::{self, Machines},
     keys,
     member::{SimulatedMember, members, wall_clock},
     oracle::{Oracle, all_are_told_the_truth, one_acts, one_copy_each},
     process::Process,
     rest,
-    scene::{Scene, Siege, set_elapsed},
+    scene::{Scene, Siege},
     seeded::Seeded,
+    volumes::Volumes,
+    world::set_elapsed,
 };
 
 /// How long a federation may take to have all its members and voters.

@@ -8,15 +8,54 @@ use std::{
     time::Duration,
 };
 
-use hanse_core::{data::DATA_LABEL, gateway::Table, id::WorkloadKey, reason::Reason, state::State};
+use hanse_core::{
+    data::DATA_LABEL,
+    gateway::{Table, Tenant},
+    id::WorkloadKey,
+    reason::Reason,
+    state::State,
+};
 use hanse_crds::names;
 use serde_json::{Value, json};
 
-use super::{GATEWAY, NAME, OPERATORS, id, mover_address, start_pod};
 use crate::{
-    api::store::{Deletion, Store},
+    api::store::{Deletion, Id, Store},
     cluster::{Cluster, author},
+    world::OWNERS,
 };
+
+/// The name of the workload, its Deployment and its claim.
+pub(crate) const NAME: &str = "single-data";
+
+/// The name of each member's gateway. Its routes are real, and [`Volumes`] follows them.
+pub const GATEWAY: &str = "gateway";
+
+const OPERATORS: &str = "hanse-system";
+
+fn id(store: &Store, kind: &str, namespace: &str, name: &str) -> Id {
+    Id {
+        kind: store.kind("", kind),
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+    }
+}
+
+/// The address of the mover of `workload` in each cluster.
+fn mover_address(workload: &WorkloadKey) -> String {
+    let owner = Tenant::of(workload).owner;
+    let number = OWNERS.iter().position(|it| *it == owner.as_str());
+    format!("10.0.0.{}", number.unwrap_or_default() + 1)
+}
+
+/// Creates a ready pod, unless it exists.
+fn start_pod(store: &mut Store, pod: &Id, metadata: &Value, address: &str) {
+    let object = json!({"metadata": metadata, "spec": {"nodeName": "node-1", "containers": []}});
+    if store.create(pod, object, &author(false)).is_ok() {
+        let conditions = json!([{"type": "Ready", "status": "True"}]);
+        let status = json!({"phase": "Running", "podIP": address, "podIPs": [{"ip": address}], "conditions": conditions});
+        let _ = store.merge(pod, &json!({"status": status}), &author(true));
+    }
+}
 
 const STEP_MS: u64 = 100;
 const COPY_EVERY_MS: u64 = 1_000;

@@ -13,7 +13,7 @@ use k8s_openapi::{
 use kube::ResourceExt;
 use serde::Serialize;
 
-use super::report::{Finding, LostMember, Safety};
+use super::finding::{Finding, LostMember, Safety};
 use crate::{
     federation::revocation,
     prose::{clean, count},

@@ -5,11 +5,14 @@ use hanse_crds::{
     PlacementMode, PlacementState, PlacementStatus, StandbyStatus, Survives,
     condition::{COMPLIANT, PLACED, PROTECTED, READY, STALLED, SURVIVABLE},
 };
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kube::ResourceExt;
+use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 
-use super::{Objects, quorum::FederationRow};
+use super::{
+    Objects,
+    finding::{Finding, LostMember, Safety},
+    quorum::FederationRow,
+};
 use crate::prose::clean;
 
 /// The whole answer of `status`.
@@ -27,24 +30,6 @@ pub(super) struct Report {
     pub(super) workloads: Vec<WorkloadRow>,
 }
 
-/// Ordered from good to bad.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) enum Safety {
-    /// Everything runs, and continues to run when any one member is lost.
-    Safe,
-    /// Everything runs, and one more loss would stop some of it.
-    AtRisk,
-    /// Something does not run, or nothing can be decided.
-    Failing,
-}
-
-#[derive(Debug, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Finding {
-    pub(super) safety: Safety,
-    pub(super) message: String,
-}
-
 #[derive(Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct MemberCounts {
@@ -52,13 +37,6 @@ pub(super) struct MemberCounts {
     pub(super) lost: usize,
     pub(super) revoked: usize,
     pub(super) unknown: usize,
-}
-
-#[derive(Debug, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct LostMember {
-    pub(super) name: String,
-    pub(super) since: Option<Time>,
 }
 
 #[derive(Debug, PartialEq, Serialize)]
@@ -166,19 +144,6 @@ fn lost(members: &[Member]) -> Vec<LostMember> {
             .and_then(|status| status.lease_transition_time.clone()),
     })
     .collect()
-}
-
-impl LostMember {
-    fn finding(&self) -> Finding {
-        let message = format!(
-            "member {} is lost: it did not renew its lease in time",
-            self.name
-        );
-        Finding {
-            safety: Safety::AtRisk,
-            message,
-        }
-    }
 }
 
 impl WorkloadRow {

@@ -5,8 +5,9 @@ use hanse_crds::{Fencing, Lease, PlacementState, Quorum, Survives};
 use k8s_openapi::jiff::Timestamp;
 
 use super::{
+    finding::{LostMember, Safety},
     quorum::FederationRow,
-    report::{LostMember, MemberCounts, Report, Safety, WorkloadRow},
+    report::{MemberCounts, Report, WorkloadRow},
 };
 use crate::{
     prose::{ago, count, wrap},

@@ -5,7 +5,10 @@ use std::time::Duration;
 use kube::Client;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::report::{Report, Safety, WorkloadRow};
+use super::{
+    finding::Safety,
+    report::{Report, WorkloadRow},
+};
 use crate::{
     failure::Failure,
     output::{Progress, Streams},

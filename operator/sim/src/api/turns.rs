@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hanse_core::active::valid_for;
 
-use crate::member::LEASE;
+use crate::world::LEASE;
 
 /// When the operators of a member wrote, as far as it tells whether two did at once.
 #[derive(Debug, Default)]
