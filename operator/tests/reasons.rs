@@ -1,4 +1,4 @@
-//! `docs/concepts.md` lists every reason that a condition of a workload or an Event about it can have, and no other.
+//! `docs/status.md` lists every reason that a condition of a workload or an Event about it can have, and no other.
 //!
 //! Checked in the sources: the words in `CamelCase` of the modules that write them.
 
@@ -36,8 +36,8 @@ fn words(text: &str, quote: char) -> BTreeSet<String> {
 
 /// A section of the page for users.
 fn section(title: &str) -> String {
-    let concepts = read("../docs/concepts.md");
-    let section = concepts.split(title).nth(1).unwrap();
+    let page = read("../docs/status.md");
+    let section = page.split(title).nth(1).unwrap();
     section.split("\n## ").next().unwrap().to_owned()
 }
 
@@ -79,7 +79,7 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
         });
         used.extend(words(&problems.collect::<Vec<_>>().join("\n"), '"'));
     }
-    let section = section("## What the conditions say");
+    let section = section("## Workload conditions");
     let conditions = [
         "Ready",
         "Placed",
