@@ -14,13 +14,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::schema::MAX_SAFE_INTEGER;
 
-/// Everything that was asked for is there and healthy. Of every kind that has one summary.
+/// All requested objects exist and are healthy. The summary condition of every kind that has one.
 pub const READY: &str = "Ready";
 /// Workload: every replica has a host.
 pub const PLACED: &str = "Placed";
 /// Workload: every host is within the domicile and granted.
 pub const COMPLIANT: &str = "Compliant";
-/// Workload: hosts are still being changed towards what was asked for.
+/// Workload: a rollout to the hosts is in progress.
 pub const PROGRESSING: &str = "Progressing";
 /// Workload: nothing will change unless someone changes the workload, a grant or a member.
 pub const STALLED: &str = "Stalled";
@@ -30,9 +30,9 @@ pub const ROUTED: &str = "Routed";
 pub const SURVIVABLE: &str = "Survivable";
 /// Workload with claims: a failover would keep their data.
 pub const PROTECTED: &str = "Protected";
-/// Member: this row equals the ledger's description.
+/// Member: this object matches the member's description in the ledger.
 pub const SYNCED: &str = "Synced";
-/// Hosting policy: the ledger has what is granted.
+/// Hosting policy: the grants are recorded in the ledger.
 pub const PUBLISHED: &str = "Published";
 /// Hosting policy: no grant leaves a limit open.
 pub const LIMITED: &str = "Limited";
@@ -44,17 +44,17 @@ pub const ATTACHED: &str = "Attached";
 pub const CONFIGURED: &str = "Configured";
 /// Federation: too many members are silent at once for their replicas to be placed elsewhere in addition.
 pub const BRAKED: &str = "Braked";
-/// Federation: what this member is told of the ledger is what most voters signed.
+/// Federation: this member's view of the ledger matches the checkpoint that a majority of voters signed.
 pub const VERIFIED: &str = "Verified";
 
-/// The reason of a `Federation` for what does not hold because this member was revoked.
+/// The reason of the `Federation` conditions that fail because this member was revoked.
 pub const REVOKED: &str = "Revoked";
 
 /// One aspect of the state of an object, as last observed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
-    /// What the condition is about, in CamelCase. An object has at most one condition of a type.
+    /// Type of the condition, in CamelCase. An object has at most one condition of each type.
     #[serde(rename = "type")]
     #[schemars(
         length(min = 1, max = 316),
@@ -63,33 +63,33 @@ pub struct Condition {
         )
     )]
     pub type_: String,
-    /// Whether it holds: `True`, `False` or `Unknown`.
+    /// Status of the condition: `True`, `False` or `Unknown`.
     pub status: ConditionStatus,
-    /// The `metadata.generation` this was observed at. If it is older than the object's, the condition is out of date.
+    /// The `metadata.generation` that the condition was based on. If it is older than the object's, the condition is out of date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub observed_generation: Option<i64>,
-    /// When `status` last changed.
+    /// The last time that `status` changed.
     pub last_transition_time: Time,
-    /// Why, as one CamelCase word for programs.
+    /// Machine-readable reason for the status, in CamelCase.
     #[schemars(
         length(min = 1, max = 1024),
         regex(pattern = r"^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$")
     )]
     pub reason: String,
-    /// Why, as a sentence for people. May be empty.
+    /// Human-readable details about the status. May be empty.
     #[schemars(length(max = 32768))]
     pub message: String,
 }
 
-/// Whether a condition holds.
+/// The status of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ConditionStatus {
-    /// It holds.
+    /// The condition is met.
     True,
-    /// It does not hold.
+    /// The condition is not met.
     False,
-    /// It is not known.
+    /// The status is unknown.
     Unknown,
 }
 

@@ -13,7 +13,7 @@ use crate::{
     workload::Fencing,
 };
 
-/// Nothing: the object only reports.
+/// Empty: a `Federation` only reports status.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, CustomResource, KubeSchema,
 )]
@@ -26,18 +26,18 @@ use crate::{
     shortname = "fed",
     category = "hanse",
     derive = "PartialEq",
-    doc = "The federation as seen from this cluster. There is one, named `hanse`; the operator creates and updates it. It \
-           has nothing to set.",
-    printcolumn(name = "Leader", type_ = "string", json_path = ".status.leader", description = "The member that plans."),
-    printcolumn(name = "Quorum", type_ = "string", json_path = ".status.quorum", description = "Whether decisions can be made."),
-    printcolumn(name = "Voters", type_ = "integer", json_path = ".status.voterCount", description = "Members that vote."),
-    printcolumn(name = "Height", type_ = "integer", json_path = ".status.height", description = "Entries of the ledger seen here."),
-    printcolumn(name = "Role", type_ = "string", json_path = ".status.role", description = "This member's part."),
+    doc = "The federation as seen from this cluster. A singleton named `hanse`, which the operator creates and updates. It \
+           has no configurable fields.",
+    printcolumn(name = "Leader", type_ = "string", json_path = ".status.leader", description = "The current leader."),
+    printcolumn(name = "Quorum", type_ = "string", json_path = ".status.quorum", description = "State of the quorum."),
+    printcolumn(name = "Voters", type_ = "integer", json_path = ".status.voterCount", description = "Number of voting members."),
+    printcolumn(name = "Height", type_ = "integer", json_path = ".status.height", description = "Index of the latest ledger entry seen by this member."),
+    printcolumn(name = "Role", type_ = "string", json_path = ".status.role", description = "This member's role in the quorum."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Member", type_ = "string", json_path = ".status.member", description = "This member.", priority = "1"),
-    printcolumn(name = "Term", type_ = "integer", json_path = ".status.term", description = "Grows with every election.", priority = "1"),
-    printcolumn(name = "Lease", type_ = "integer", json_path = ".status.leaseMilliseconds", description = "Milliseconds a member may be silent.", priority = "1"),
-    printcolumn(name = "Election", type_ = "integer", json_path = ".status.electionTimeoutMilliseconds", description = "Milliseconds the leader may be silent.", priority = "1"),
+    printcolumn(name = "Member", type_ = "string", json_path = ".status.member", description = "Name of this member.", priority = "1"),
+    printcolumn(name = "Term", type_ = "integer", json_path = ".status.term", description = "The Raft term.", priority = "1"),
+    printcolumn(name = "Lease", type_ = "integer", json_path = ".status.leaseMilliseconds", description = "Lease duration in milliseconds.", priority = "1"),
+    printcolumn(name = "Election", type_ = "integer", json_path = ".status.electionTimeoutMilliseconds", description = "Election timeout in milliseconds.", priority = "1"),
     printcolumn(name = "Head", type_ = "string", json_path = ".status.head", description = "Hash of the newest entry.", priority = "1"),
     validation = Rule::new("self.metadata.name == 'hanse'").message("the name must be 'hanse': a cluster has one federation")
 )]
@@ -48,11 +48,11 @@ pub struct FederationSpec {}
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FederationStatus {
-    /// The `metadata.generation` this status is about.
+    /// The `metadata.generation` that this status was based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub observed_generation: Option<i64>,
-    /// The federation's identity, made when it was founded. Never changes.
+    /// Unique ID of the federation, generated when it was founded. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64), regex(pattern = "^[0-9a-z-]+$"))]
     pub id: Option<String>,
@@ -60,49 +60,49 @@ pub struct FederationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub member: Option<String>,
-    /// This operator's part in the quorum. `Leader`: it plans. `Follower`: it votes. `Candidate`: it hears no leader and
-    /// asks for votes. `Attached`: it does not vote and keeps a stream to a member that does.
+    /// This operator's role in the quorum. `Leader`: schedules workloads. `Follower`: votes. `Candidate`: has no contact
+    /// with a leader and requests votes. `Attached`: does not vote and keeps a stream open to a voter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "FederationRole")]
     pub role: Option<FederationRole>,
-    /// The member that leads, as far as this one knows. Absent: none is known.
+    /// The current leader, as known to this member. Unset if no leader is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub leader: Option<String>,
-    /// `Healthy`: all voters vote. `Degraded`: a majority does, the others are in `silentVoters`. `Lost`: no majority is in
-    /// contact, so that nothing can be decided; everything keeps running as last decided, except `Single` workloads, which
-    /// stop when their host's lease ends.
+    /// State of the quorum. `Healthy`: all voters are available. `Degraded`: a majority is available; the rest are listed
+    /// in `silentVoters`. `Lost`: no majority is reachable, so no decisions are made. Workloads keep running as last
+    /// scheduled, except `Single` workloads, which stop when their host's lease expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Quorum")]
     pub quorum: Option<Quorum>,
-    /// The members that vote.
+    /// Names of the voting members.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 63), regex(pattern = DNS_LABEL)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub voters: BTreeSet<String>,
-    /// How many they are.
+    /// Number of voting members.
     #[serde(default)]
     #[schemars(range(min = 0, max = 16))]
     pub voter_count: i32,
-    /// Those of them that do not vote now, as the leader sees it: their members are lost, or their ledgers do not answer.
+    /// Voters that the leader sees as unavailable: the member is lost, or its ledger replica does not respond.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 63), regex(pattern = DNS_LABEL)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub silent_voters: BTreeSet<String>,
-    /// The Raft term: grows with every election.
+    /// The Raft term. Increases with every election.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub term: Option<i64>,
-    /// What builds of the operator of different age have in common. Grows some time after all voters run a newer one.
+    /// Compatibility level shared by the operator versions in use. Increases some time after all voters are upgraded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000))]
     pub level: Option<i32>,
-    /// The entry at which the ledger that this member follows went on without a majority of its voters. Absent: it never did.
+    /// Index of the entry at which this member's ledger was recovered without a majority of its voters. Unset if it never was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub succession: Option<i64>,
-    /// The index of the newest ledger entry this member has seen applied. While nothing else here changes, it is written every five seconds
-    /// at most.
+    /// Index of the latest ledger entry that this member has seen applied. Updated at most every five seconds unless
+    /// another status field changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub height: Option<i64>,
@@ -110,92 +110,92 @@ pub struct FederationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), regex(pattern = HEX_32_BYTES))]
     pub head: Option<String>,
-    /// The newest entry up to which most voters signed the ledger. They sign once a minute if something was decided.
+    /// The latest ledger checkpoint signed by a majority of voters. Voters sign once a minute if there are new decisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Checkpoint")]
     pub checkpoint: Option<Checkpoint>,
-    /// What the promise of `Single` workloads rests on. `Cooperative`: a host stops its copy itself when its lease ends.
-    /// `None`: there is no such promise.
+    /// Fencing mechanism for `Single` workloads. `Cooperative`: a host stops its own copy when its lease expires. `None`:
+    /// no at-most-one guarantee.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Fencing")]
     pub fencing: Option<Fencing>,
-    /// How long a member may be silent before it is lost, in milliseconds: the same for all members.
+    /// Lease duration in milliseconds: a member that is silent for longer is lost. The same for all members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub lease_milliseconds: Option<i64>,
-    /// How often a member renews its lease, in milliseconds: the same for all members.
+    /// Interval between lease renewals, in milliseconds. The same for all members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub heartbeat_milliseconds: Option<i64>,
-    /// How long the leader may be silent before this member stands for election, in milliseconds. It follows how regularly the leader
-    /// was heard in the last minutes. Absent: this member leads, or does not vote.
+    /// Time without contact with the leader before this member starts an election, in milliseconds. Adapts to how regularly
+    /// the leader was heard in the last minutes. Unset if this member is the leader or does not vote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub election_timeout_milliseconds: Option<i64>,
-    /// When the operator of this cluster last wrote this, which it does every ten seconds at least. If it is older, all that Hanse shows in
-    /// this cluster may be.
+    /// The last time that this cluster's operator updated this status, which it does at least every ten seconds. If it is
+    /// older, every Hanse status in this cluster may be stale.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported_time: Option<Time>,
-    /// The requests to endorse, expel or readmit an owner that lack a majority, at most 64.
+    /// Pending requests to endorse, expel or readmit an owner that have no majority yet. At most 64.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub requests: Vec<OwnerRequest>,
-    /// The public key of age to which `kubectl hanse` encrypts the files of `diff` and `simulate`.
+    /// The age public key to which `kubectl hanse` encrypts the files of `diff` and `simulate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 4096))]
     pub question_key: Option<String>,
-    /// `Ready`: attached and quorate. `Quorate`: a majority of voters is in contact. `Attached`: this member's stream to
-    /// the leader is open. `Configured`: this operator's flags equal the federation's timings, and the ledger accepted what
-    /// was requested here. `Braked`: so many members are silent at once that their replicas are not placed elsewhere before
-    /// their leases end. `Verified`: what this member is told of the ledger is what most voters signed.
+    /// Conditions of the federation. `Ready`: attached and quorate. `Quorate`: a majority of voters is reachable. `Attached`: this member's
+    /// stream to the leader is open. `Configured`: this operator's flags match the federation's timings, and the ledger accepted this
+    /// cluster's requests. `Braked`: so many members are silent at once that their replicas are not rescheduled before their leases expire.
+    /// `Verified`: this member's view of the ledger matches the signed checkpoint.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }
 
-/// What most voters signed of the ledger.
+/// A ledger checkpoint signed by a majority of voters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Checkpoint {
-    /// The index of the entry up to which they did.
+    /// Index of the last entry that the signatures cover.
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub entry: i64,
-    /// The ledger's time then.
+    /// Ledger time at that entry.
     pub time: Time,
-    /// Who signed.
+    /// Names of the voters that signed.
     #[schemars(length(max = 16), inner(length(min = 1, max = 63), regex(pattern = DNS_LABEL)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub signers: BTreeSet<String>,
-    /// What they signed and their signatures, as JSON. `kubectl hanse audit verify` checks it. Whoever keeps it can prove later what the ledger was.
+    /// The signed statement and its signatures, as JSON. `kubectl hanse audit verify` checks it. Keep it as proof of the ledger's state.
     #[schemars(length(max = 16384))]
     pub evidence: String,
 }
 
-/// An operator's part in the quorum, at this moment.
+/// An operator's current role in the quorum.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum FederationRole {
-    /// It plans.
+    /// Schedules workloads.
     Leader,
-    /// It votes.
+    /// Votes.
     Follower,
-    /// It hears no leader and asks for votes.
+    /// Has no contact with a leader and requests votes.
     Candidate,
-    /// It does not vote and keeps a stream to a member that does.
+    /// Does not vote and keeps a stream open to a voter.
     Attached,
 }
 
-/// Whether decisions can be made.
+/// State of the quorum.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum Quorum {
-    /// All voters vote.
+    /// All voters are available.
     Healthy,
-    /// A majority does.
+    /// A majority of voters is available.
     Degraded,
     /// No majority is in contact.
     Lost,
@@ -220,7 +220,7 @@ pub struct OwnerRequest {
     #[schemars(length(max = 16), inner(length(min = 1, max = 63)))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub supporters: Vec<String>,
-    /// How many supporters it needs: a majority of the owners that have a voter.
+    /// Number of supporters required: a majority of the owners that have a voter.
     #[schemars(range(min = 0, max = 16))]
     pub needed: i32,
 }

@@ -14,7 +14,7 @@ use crate::{
     schema::{self, DNS_LABEL, HEX_32_BYTES, JURISDICTION, LABEL_VALUE, MAX_SAFE_INTEGER},
 };
 
-/// Where this cluster is and what it is called by those who choose hosts.
+/// Location, labels and scheduling settings of a cluster.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, CustomResource, KubeSchema,
 )]
@@ -26,88 +26,88 @@ use crate::{
     shortname = "mbr",
     category = "hanse",
     derive = "PartialEq",
-    doc = "One cluster of the federation. The owner of a cluster writes the row of that cluster; all other rows (label \
-           `hanse.dev/mirrored`) are copies and read-only.",
-    printcolumn(name = "Ready", type_ = "string", json_path = ".status.lease", description = "Whether its lease holds."),
-    printcolumn(name = "Owner", type_ = "string", json_path = ".status.owner", description = "The organisation it belongs to."),
-    printcolumn(name = "Provider", type_ = "string", json_path = ".spec.provider", description = "Who runs the machines."),
-    printcolumn(name = "Region", type_ = "string", json_path = ".spec.region", description = "Where the machines are."),
-    printcolumn(name = "Jurisdiction", type_ = "string", json_path = ".spec.jurisdiction", description = "Whose law applies there."),
-    printcolumn(name = "Role", type_ = "string", json_path = ".status.role", description = "Its part in the quorum."),
-    printcolumn(name = "Workloads", type_ = "integer", json_path = ".status.workloads", description = "Placements it hosts."),
+    doc = "A cluster of the federation. The owner of a cluster edits that cluster's own Member; all other Members (label \
+           `hanse.dev/mirrored`) are read-only copies.",
+    printcolumn(name = "Ready", type_ = "string", json_path = ".status.lease", description = "State of the member's lease."),
+    printcolumn(name = "Owner", type_ = "string", json_path = ".status.owner", description = "The organisation that owns the cluster."),
+    printcolumn(name = "Provider", type_ = "string", json_path = ".spec.provider", description = "Infrastructure provider."),
+    printcolumn(name = "Region", type_ = "string", json_path = ".spec.region", description = "Region of the cluster."),
+    printcolumn(name = "Jurisdiction", type_ = "string", json_path = ".spec.jurisdiction", description = "Legal jurisdiction."),
+    printcolumn(name = "Role", type_ = "string", json_path = ".status.role", description = "Role in the quorum."),
+    printcolumn(name = "Workloads", type_ = "integer", json_path = ".status.workloads", description = "Number of hosted placements."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Scheduling", type_ = "string", json_path = ".spec.scheduling", description = "Whether it takes new placements.", priority = "1"),
+    printcolumn(name = "Scheduling", type_ = "string", json_path = ".spec.scheduling", description = "Whether the member accepts new placements.", priority = "1"),
     printcolumn(name = "Standby", type_ = "boolean", json_path = ".status.standby", description = "Whether a second operator is ready.", priority = "1"),
-    printcolumn(name = "Address", type_ = "string", json_path = ".status.address", description = "Where its operator is reached by peers.", priority = "1"),
-    printcolumn(name = "Version", type_ = "string", json_path = ".status.version", description = "Version of its operator.", priority = "1"),
+    printcolumn(name = "Address", type_ = "string", json_path = ".status.address", description = "Peer address of the operator.", priority = "1"),
+    printcolumn(name = "Version", type_ = "string", json_path = ".status.version", description = "Version of the operator.", priority = "1"),
     validation = Rule::new("size(self.metadata.name) <= 63 && !self.metadata.name.contains('.')")
         .message("the name must be a DNS label: at most 63 characters and no dot")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct MemberSpec {
-    /// Who runs the machines, such as `hetzner` or `on-prem`. Members with the same one are taken to fail together.
-    /// Absent: a provider of its own.
+    /// Infrastructure provider, such as `hetzner` or `on-prem`. Members with the same provider form a failure domain. If
+    /// unset, the member is its own provider domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = LABEL_VALUE))]
     pub provider: Option<String>,
-    /// Where the machines are, such as `fsn1`. Members of one provider with the same one are taken to fail together.
-    /// Absent: a region of its own.
+    /// Region of the cluster, such as `fsn1`. Members with the same provider and region form a failure domain. If unset,
+    /// the member is its own region domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = LABEL_VALUE))]
     pub region: Option<String>,
-    /// Whose law applies there, such as `EU` or `CH`: what a workload's `domicile` is compared with. Absent: none, so
-    /// that no workload with a domicile comes here.
+    /// Legal jurisdiction of the cluster, such as `EU` or `CH`, matched against a workload's `domicile`. If unset, no
+    /// workload with a domicile is scheduled here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32), regex(pattern = JURISDICTION))]
     pub jurisdiction: Option<String>,
-    /// Labels that a workload's `require` is compared with. At most 64. Those of `hanse.dev/` are set by the federation.
+    /// Labels matched against a workload's `require`. At most 64. Labels with the prefix `hanse.dev/` are set by the federation.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::labels")]
     #[x_kube(validation = Rule::new("self.all(key, !key.startsWith('hanse.dev/'))")
-        .message("a key must not start with 'hanse.dev/': every member has those labels by what it is"))]
+        .message("a key must not start with 'hanse.dev/': the prefix is reserved for built-in labels"))]
     pub labels: BTreeMap<String, String>,
-    /// Marks that keep away workloads without a toleration for them. At most 16.
+    /// Taints that repel workloads without a matching toleration. At most 16.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["key".into(), "effect".into()]))]
     pub taints: Vec<Taint>,
-    /// What an hour of each resource costs here, in millionths of the currency that all members of the federation use: of one core
-    /// (`cpu`), of one GiB (`memory`, `ephemeral-storage`, `hugepages-2Mi`), of one GiB that leaves the cluster (`egress`), of one piece of
-    /// anything else, such as `nvidia.com/gpu`. A resource without a price costs nothing. At most 16. Absent: not known, so that no workload
-    /// with a `maxPrice` comes here.
+    /// Hourly price of each resource, in millionths of the federation's common currency: per core (`cpu`), per GiB
+    /// (`memory`, `ephemeral-storage`, `hugepages-2Mi`), per GiB of outbound traffic (`egress`), and per unit of any other
+    /// resource, such as `nvidia.com/gpu`. A resource without a price is free. At most 16. If unset, prices are unknown and
+    /// no workload with a `maxPrice` is scheduled here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::prices")]
     pub prices: BTreeMap<String, i64>,
-    /// `Enabled` (default): takes placements. `Cordoned`: keeps what it runs and takes nothing new. `Drained`: takes nothing
-    /// new, and what it runs goes to other members; what no other may host stays.
+    /// Scheduling state. `Enabled` (default): accepts new placements. `Cordoned`: keeps its placements and accepts no new ones. `Drained`:
+    /// accepts no new placements and moves its workloads to other members, except workloads that no other member may host.
     #[serde(default)]
     pub scheduling: Scheduling,
 }
 
-/// A mark that keeps away workloads without a toleration for it.
+/// A taint repels workloads that have no matching toleration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Taint {
-    /// Its name, such as `gpu`.
+    /// The taint key, such as `gpu`.
     #[schemars(length(min = 1, max = 317))]
     pub key: String,
-    /// More about it. Absent: nothing.
+    /// The taint value. Defaults to empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 63))]
     pub value: String,
-    /// `NoSchedule`: workloads do not come, what runs stays. `NoExecute`: what runs leaves as well, if another member may host
-    /// it.
+    /// Effect on workloads that do not tolerate the taint. `NoSchedule`: no new workloads are scheduled; running workloads
+    /// stay. `NoExecute`: running workloads are also evicted, if another member may host them.
     pub effect: TaintEffect,
 }
 
-/// What a taint does.
+/// The effect of a taint.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum TaintEffect {
-    /// Workloads do not come; what runs stays.
+    /// No new workloads are scheduled; running workloads stay.
     NoSchedule,
-    /// Workloads do not come, and what runs leaves, if another member may host it.
+    /// No new workloads are scheduled, and running workloads are evicted if another member may host them.
     NoExecute,
 }
 
@@ -127,20 +127,20 @@ pub enum TaintEffect {
     JsonSchema,
 )]
 pub enum Scheduling {
-    /// It does.
+    /// Accepts new placements.
     #[default]
     Enabled,
-    /// It keeps what it runs and takes nothing new.
+    /// Keeps its placements and accepts no new ones.
     Cordoned,
-    /// It takes nothing new, and what it runs goes to other members.
+    /// Accepts no new placements and moves its workloads to other members.
     Drained,
 }
 
-/// What the ledger has of this member.
+/// State of the member, as recorded in the ledger.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
-    /// The `metadata.generation` this status is about. If it is older than the object's, the status is out of date.
+    /// The `metadata.generation` that this status was based on. If it is older than the object's, the status is out of date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub observed_generation: Option<i64>,
@@ -148,82 +148,82 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub owner: Option<String>,
-    /// The member's Ed25519 public key in hexadecimal: who it is to its peers. The private half never leaves the cluster.
+    /// The member's Ed25519 public key in hexadecimal, which identifies it to its peers. The private key never leaves the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), regex(pattern = HEX_32_BYTES))]
     pub key: Option<String>,
-    /// `Held`: it is heard and runs what it was given. `Lost`: it was not heard for too long and its share runs elsewhere.
-    /// `Revoked`: it was removed from the federation.
+    /// State of the lease. `Held`: the member sends heartbeats and runs its placements. `Lost`: the lease expired and the
+    /// member's replicas run elsewhere. `Revoked`: the member was removed from the federation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Lease")]
     pub lease: Option<Lease>,
-    /// Grows by one each time the lease is granted anew.
+    /// Increases by one each time a new lease is granted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub lease_epoch: Option<i64>,
-    /// When `lease` last changed.
+    /// The last time that `lease` changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_transition_time: Option<k8s_openapi::apimachinery::pkg::apis::meta::v1::Time>,
-    /// Its part in the quorum. `Leader` or `Voter`: it votes. `Candidate`: it copies the ledger and will vote once it has
-    /// caught up. `None`: it does not vote.
+    /// Role in the quorum. `Leader` or `Voter`: votes. `Candidate`: replicates the ledger and votes once it has caught up.
+    /// `None`: does not vote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "MemberRole")]
     pub role: Option<MemberRole>,
-    /// Where its operator is reached by peers, as `host:port`. Absent: it only dials out, and so never votes.
+    /// Peer address of the member's operator, as `host:port`. If unset, the member only connects outbound and never votes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 260))]
     pub address: Option<String>,
-    /// Where other members reach its gateway, as `host:port`, or `OutboundOnly` if the gateway has no address. Absent: no gateway is ready.
+    /// Address of the member's gateway, as `host:port`, or `OutboundOnly` if the gateway has no address. Unset if no gateway is ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 260))]
     pub gateway: Option<String>,
-    /// Whether another operator of it is ready to act when the active one goes. Without one, an operator that is gone for longer
-    /// than a lease is a lost cluster.
+    /// Whether a standby operator is ready to take over from the active operator. Without a standby, the member is lost
+    /// when its operator is down for longer than the lease duration.
     #[serde(default)]
     pub standby: bool,
-    /// Version of its operator.
+    /// Version of the member's operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub version: Option<String>,
-    /// The newest level that its operator knows. While a voter's is lower than another's, the federation's stays.
+    /// Highest compatibility level that the member's operator supports. The federation's level does not rise while a voter lags behind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000))]
     pub level: Option<i32>,
-    /// Placements it hosts.
+    /// Number of placements that the member hosts.
     #[serde(default)]
     #[schemars(range(min = 0, max = 1_000_000))]
     pub workloads: i32,
-    /// `Ready`: its lease holds. `Synced`: this row equals the ledger's description.
+    /// Conditions of the member. `Ready`: its lease is held. `Synced`: this object matches the member's description in the ledger.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }
 
-/// Whether a member may run what it was given.
+/// State of a member's lease.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum Lease {
-    /// It is heard and runs what it was given.
+    /// The member sends heartbeats and runs its placements.
     Held,
-    /// It was not heard for too long; its share runs elsewhere.
+    /// The lease expired; the member's replicas run elsewhere.
     Lost,
-    /// It was removed from the federation.
+    /// The member was removed from the federation.
     Revoked,
 }
 
-/// A member's part in the quorum, as the ledger has it.
+/// A member's role in the quorum, as recorded in the ledger.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum MemberRole {
-    /// It votes and leads.
+    /// Votes and leads.
     Leader,
-    /// It votes.
+    /// Votes.
     Voter,
-    /// It copies the ledger and will vote once it has caught up.
+    /// Replicates the ledger and votes once it has caught up.
     Candidate,
-    /// It does not vote.
+    /// Does not vote.
     None,
 }

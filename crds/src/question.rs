@@ -10,34 +10,34 @@ use crate::FailureDomain;
 pub enum Question {
     /// Why a workload runs where it does and not elsewhere.
     Explain {
-        /// Its namespace.
+        /// Namespace of the workload.
         namespace: String,
-        /// Its name.
+        /// Name of the workload.
         name: String,
     },
-    /// What was decided about a workload, when, by whom and why.
+    /// The scheduling decisions about a workload, with time, leader and reason.
     History {
-        /// Its namespace.
+        /// Namespace of the workload.
         namespace: String,
-        /// Its name.
+        /// Name of the workload.
         name: String,
     },
-    /// Which members were lost, and what that cost.
+    /// Lost members and the impact of each loss.
     Outages {},
-    /// Whether the operator has its rights, and whether the voters reach one another.
+    /// Whether the operator has its RBAC permissions, and whether the voters reach each other.
     Check {},
-    /// How far the drain of this cluster's member has come.
+    /// Progress of the drain of this cluster's member.
     Drain {},
-    /// What would change in each member if this `FederatedWorkload` were applied, as its hosts find out.
+    /// The changes in each member if this `FederatedWorkload` were applied, as reported by its hosts.
     Diff {
-        /// With its name, namespace and specification.
+        /// The workload, with its name, namespace and spec.
         workload: serde_json::Value,
     },
-    /// What would change.
+    /// The effect of hypothetical changes.
     Simulate {
-        /// If all of these were lost.
+        /// Failure domains to treat as lost.
         lose: Vec<Loss>,
-        /// If these were applied: `FederatedWorkload`s; and `Member`s that are admitted, with the `HostingPolicy`s that they have.
+        /// Objects to treat as applied: `FederatedWorkload`s, and new `Member`s with their `HostingPolicy`s.
         objects: Vec<serde_json::Value>,
     },
 }
@@ -46,7 +46,7 @@ pub enum Question {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Loss {
-    /// Its kind.
+    /// The type of failure domain.
     pub domain: FailureDomain,
     /// The name of the member, region, provider or owner.
     pub name: String,

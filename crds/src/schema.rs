@@ -120,8 +120,8 @@ pub(crate) fn manifests(_: &mut SchemaGenerator) -> Schema {
         "x-kubernetes-list-type": "atomic",
         "items": {
             "type": "object",
-            "description": "A Kubernetes object with `apiVersion`, `kind` and `metadata.name`. Its namespace is that of \
-                            the workload and must be absent or the same.",
+            "description": "A Kubernetes object with `apiVersion`, `kind` and `metadata.name`. Its namespace must be unset or \
+                            equal to the namespace of the workload.",
             "x-kubernetes-embedded-resource": true,
             "x-kubernetes-preserve-unknown-fields": true,
             "x-kubernetes-validations": [

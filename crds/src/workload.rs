@@ -43,7 +43,7 @@ const NAMES_NOT_ITSELF: &str = "!has(self.spec.placement) || \
     !(has(self.spec.placement.together) && self.metadata.name in self.spec.placement.together || \
       has(self.spec.placement.apart) && self.metadata.name in self.spec.placement.apart)";
 
-/// What to run and where. Kubernetes objects as they are, plus a placement.
+/// Desired state of the workload: unmodified Kubernetes manifests and a placement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
 #[kube(
     group = "hanse.dev",
@@ -64,31 +64,31 @@ const NAMES_NOT_ITSELF: &str = "!has(self.spec.placement) || \
         name = "Ready",
         type_ = "integer",
         json_path = ".status.ready",
-        description = "Replicas that are ready, over all members."
+        description = "Ready replicas across all members."
     ),
     printcolumn(
         name = "Desired",
         type_ = "integer",
         json_path = ".status.desired",
-        description = "Replicas asked for, over all members."
+        description = "Desired replicas across all members."
     ),
     printcolumn(
         name = "Members",
         type_ = "string",
         json_path = ".status.hosts",
-        description = "The members it runs in."
+        description = "The members that host the workload."
     ),
     printcolumn(
         name = "Survives",
         type_ = "string",
         json_path = ".status.survives",
-        description = "The largest failure domain whose loss it survives."
+        description = "The largest failure domain whose loss the workload survives."
     ),
     printcolumn(
         name = "Epoch",
         type_ = "integer",
         json_path = ".status.epoch",
-        description = "Grows with every move."
+        description = "Placement epoch. Increases with every move."
     ),
     printcolumn(
         name = "Age",
@@ -99,21 +99,21 @@ const NAMES_NOT_ITSELF: &str = "!has(self.spec.placement) || \
         name = "Home",
         type_ = "string",
         json_path = ".status.home",
-        description = "The member its last change came from.",
+        description = "The member that received the last change.",
         priority = "1"
     ),
     printcolumn(
         name = "Reason",
         type_ = "string",
         json_path = ".status.conditions[?(@.type==\"Ready\")].reason",
-        description = "Why it is ready, or is not.",
+        description = "Reason of the Ready condition.",
         priority = "1"
     ),
     printcolumn(
         name = "Message",
         type_ = "string",
         json_path = ".status.conditions[?(@.type==\"Ready\")].message",
-        description = "The same as a sentence.",
+        description = "Message of the Ready condition.",
         priority = "1"
     ),
     validation = Rule::new(NAMES_NOT_ITSELF)
@@ -125,56 +125,54 @@ const NAMES_NOT_ITSELF: &str = "!has(self.spec.placement) || \
     .field_path(".placement.scales"))]
 #[serde(rename_all = "camelCase")]
 pub struct FederatedWorkloadSpec {
-    /// The Kubernetes objects to create in every host, 1 to 256. They are applied in waves by their kind, and within a wave in
-    /// this order; the annotation `hanse.dev/wave` puts one into another wave. Only the replicas that a host runs, and what
-    /// `overrides` says, are changed on the way.
+    /// Kubernetes objects to create in every host, 1 to 256. They are applied in waves by kind, and in list order within a
+    /// wave. The annotation `hanse.dev/wave` assigns an object to another wave. Hanse changes only the replica count for
+    /// each host and the fields that `overrides` sets.
     #[schemars(schema_with = "schema::manifests")]
     pub manifests: Vec<serde_json::Value>,
-    /// How many replicas to run and in which members. Without it the workload's own replicas are divided over all
-    /// members that may host it.
+    /// Replica count and scheduling constraints. By default, the replicas in the manifests are divided among all eligible members.
     #[serde(default)]
     pub placement: Placement,
-    /// What of the manifests is different in some members, applied in this order, each to the result of those before it. At
-    /// most 32.
+    /// Per-member changes to the manifests, applied in list order, each to the result of the previous override. At most 32.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub overrides: Vec<Override>,
-    /// Stops everything that runs, in every host: nothing has replicas and no job starts. All objects stay where they are,
-    /// and `false` starts everything again in the same hosts.
+    /// Suspends the workload in every host: replicas are scaled to 0 and no job starts. All objects stay in place. Setting
+    /// it to `false` resumes the workload in the same hosts.
     #[serde(default, skip_serializing_if = "is_default")]
     pub suspend: bool,
-    /// When a part of it leaves a member.
+    /// Rules for moving replicas away from a failed member.
     #[serde(default, skip_serializing_if = "is_default")]
     pub failover: FailoverRules,
-    /// Whether `PersistentVolumeClaim`s are deleted. `Retain` also overrules the `persistentVolumeClaimRetentionPolicy` of a
-    /// `StatefulSet`. A host that returns after an outage never deletes a claim.
+    /// Retention policy for `PersistentVolumeClaim`s. `Retain` also overrides the `persistentVolumeClaimRetentionPolicy` of
+    /// a `StatefulSet`. A host that returns after an outage never deletes a claim.
     #[serde(default, skip_serializing_if = "is_default")]
     pub volumes: Volumes,
-    /// What becomes of an object that exists already in a host and was not made for this workload: `Never` (default) leaves
-    /// it alone and says so, `IfUnchanged` takes it over if applying the manifest changes nothing that anybody set, `Always`
-    /// takes it over. An object that was taken over is never deleted with the workload.
+    /// Adoption policy for an object that already exists in a host and was not created for this workload. `Never` (default)
+    /// leaves the object unchanged and reports it. `IfUnchanged` adopts it if applying the manifest changes no field that
+    /// is already set. `Always` adopts it. An adopted object is never deleted with the workload.
     #[serde(default, skip_serializing_if = "is_default")]
     pub adopt: Adopt,
-    /// What becomes of a field that another field manager has set to another value in a host: `Refuse` (default) leaves it
-    /// alone and names the field and its manager, `Force` takes it over. What somebody set there with kubectl is corrected in
-    /// any case.
+    /// Policy for server-side apply conflicts, where another field manager has set a field to a different value in a host.
+    /// `Refuse` (default) leaves the field unchanged and reports the field and its manager. `Force` takes ownership of the
+    /// field. Changes made in the host with kubectl are always reverted.
     #[serde(default, skip_serializing_if = "is_default")]
     pub conflicts: Conflicts,
-    /// How edits are carried out.
+    /// Update strategy for changes to the manifests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub update: UpdateRules,
-    /// How important it is among the workloads of its owner, -1000 to 1000, default 0. Where room is short, and when many have to be
-    /// placed at once, the most important come first. From those that run it takes something away only where they are `preemptible`.
+    /// Priority among the workloads of the same owner, -1000 to 1000. Defaults to 0. Higher priorities are scheduled first
+    /// when capacity is short or many workloads are pending. Only `preemptible` workloads can be preempted.
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(range(min = -1000, max = 1000))]
     pub priority: i32,
-    /// Whether replicas may be taken away for a workload of the same owner that has a higher `priority` and room nowhere. They are placed
-    /// again as soon as there is room. What cannot be divided leaves a member as a whole. Not with mode `Duplicated` or an autoscaler.
+    /// Whether replicas may be preempted for a workload of the same owner that has a higher `priority` and fits nowhere.
+    /// They are rescheduled as soon as there is capacity. An indivisible workload is evicted from a member as a whole. Not
+    /// for mode `Duplicated` or with an autoscaler.
     #[serde(default, skip_serializing_if = "is_default")]
     pub preemptible: bool,
-    /// When its objects are healthy, where their kinds do not say it: the first rule about an object is the one that counts. At
-    /// most 16.
+    /// Custom health checks for objects whose kinds do not report health. The first rule that matches an object applies. At most 16.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
@@ -184,8 +182,8 @@ pub struct FederatedWorkloadSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bundle: Option<Bundle>,
 
-    /// Secrets and `ConfigMaps` of this namespace that every host gets a copy of, at most 32. Their values travel encrypted, and the
-    /// copies follow each change.
+    /// Secrets and `ConfigMaps` in this namespace to copy to every host, at most 32. Values are encrypted in transit, and
+    /// the copies are updated on every change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
@@ -203,29 +201,29 @@ pub struct FederatedWorkloadSpec {
     pub data: Option<DataRules>,
 }
 
-/// When the objects of a kind are healthy, as expressions of CEL about `object`, which is such an object as its host has it.
+/// A health check for objects of a kind, as CEL expressions over `object`, the live object in its host.
 ///
-/// A custom object is judged by these instead of by its conditions; a kind of Kubernetes itself must be ready by its own rule as well.
-/// In a loop such as `object.status.nodes.all(it, it.ready)` only the variable of the loop may be used.
+/// For a custom resource, the rule replaces its conditions. A built-in kind must also pass its built-in readiness check.
+/// Inside a macro such as `object.status.nodes.all(it, it.ready)`, only the loop variable may be used.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HealthRule {
-    /// Their kind, for example `Database`.
+    /// Kind of the objects to check, for example `Database`.
     #[schemars(length(min = 1, max = 63))]
     pub kind: String,
-    /// Their `metadata.name`. Absent: all of that kind.
+    /// The `metadata.name` of the object to check. Defaults to all objects of the kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub name: Option<String>,
-    /// True while such an object is ready: `object.status.phase == 'Running'`. What cannot be told yet, such as a field that is not
-    /// there, is not true.
+    /// CEL expression that is true while the object is ready, such as `object.status.phase == 'Running'`. An expression
+    /// that cannot be evaluated yet, for example because a field is missing, is not true.
     #[schemars(length(min = 1, max = 1_024))]
     pub ready: String,
-    /// True once it will not become ready without a change.
+    /// CEL expression that is true once the object cannot become ready without a change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1_024))]
     pub failed: Option<String>,
-    /// A text that says how it is doing while it is not ready: `object.status.reason`.
+    /// CEL expression for the status message while the object is not ready, such as `object.status.reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1_024))]
     pub message: Option<String>,
@@ -235,7 +233,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// What becomes of an object that exists already.
+/// Adoption policy for an object that already exists.
 #[derive(
     Clone,
     Copy,
@@ -251,16 +249,16 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     JsonSchema,
 )]
 pub enum Adopt {
-    /// It is left alone.
+    /// Never adopt the object.
     #[default]
     Never,
-    /// It is taken over if nothing in it changes.
+    /// Adopt the object if applying the manifest changes nothing.
     IfUnchanged,
-    /// It is taken over.
+    /// Always adopt the object.
     Always,
 }
 
-/// What becomes of a field that another field manager has set.
+/// Policy for a field that another field manager has set.
 #[derive(
     Clone,
     Copy,
@@ -276,24 +274,24 @@ pub enum Adopt {
     JsonSchema,
 )]
 pub enum Conflicts {
-    /// It is left alone.
+    /// Leave the field unchanged.
     #[default]
     Refuse,
-    /// It is taken over.
+    /// Take ownership of the field.
     Force,
 }
 
-/// How edits are carried out.
+/// Update strategy for changes to the manifests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UpdateRules {
-    /// What becomes of an object of which an edit changes a field that cannot be changed: `Fail` (default) leaves it as it is
-    /// and says so, `Recreate` deletes it, with what it runs, and makes it again.
+    /// Action when an update changes an immutable field. `Fail` (default) leaves the object unchanged and reports the
+    /// error. `Recreate` deletes the object, including its pods, and creates it again.
     #[serde(default)]
     pub on_immutable: OnImmutable,
 }
 
-/// What becomes of an object that an edit cannot change.
+/// Action when an update changes an immutable field.
 #[derive(
     Clone,
     Copy,
@@ -309,21 +307,21 @@ pub struct UpdateRules {
     JsonSchema,
 )]
 pub enum OnImmutable {
-    /// It stays as it is.
+    /// Leave the object unchanged.
     #[default]
     Fail,
-    /// It is deleted and made again.
+    /// Delete the object and create it again.
     Recreate,
 }
 
-/// What becomes of the volume claims of a workload.
+/// Retention policy for the volume claims of a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Volumes {
-    /// When the workload no longer runs in a member: `Retain` (default) or `Delete`.
+    /// Policy for the claims in a member that the workload leaves: `Retain` (default) or `Delete`.
     #[serde(default = "retain")]
     pub on_move: VolumePolicy,
-    /// When the workload is deleted: `Delete` (default, as Kubernetes does) or `Retain`.
+    /// Policy for the claims when the workload is deleted: `Delete` (default, as in Kubernetes) or `Retain`.
     #[serde(default = "delete")]
     pub on_delete: VolumePolicy,
 }
@@ -345,13 +343,13 @@ fn delete() -> VolumePolicy {
     VolumePolicy::Delete
 }
 
-/// What becomes of a volume claim.
+/// Retention policy for a volume claim.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum VolumePolicy {
-    /// It stays, with its data.
+    /// Keep the claim and its data.
     Retain,
-    /// It is deleted.
+    /// Delete the claim.
     Delete,
 }

@@ -11,7 +11,7 @@ pub struct Bundle {
     #[schemars(length(min = 1, max = 64))]
     pub revision: String,
 
-    /// In a companion: the main workload.
+    /// Reference to the main workload. Set only in a companion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub main: Option<WorkloadRef>,
 
@@ -35,10 +35,10 @@ pub struct WorkloadRef {
     pub namespace: Option<String>,
 }
 
-/// One companion of a main workload.
+/// A companion of a main workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 pub struct Companion {
-    /// The companion.
+    /// Reference to the companion.
     pub workload: WorkloadRef,
 
     /// Whether a host applies waves above 40 of the main workload only when the companion is ready there.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::schema::{self, DNS_LABEL, DURATION, MAX_SAFE_INTEGER};
 
-/// How the standbys copy the data of the primary.
+/// Replication of the primary's data to the standbys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DataRules {
@@ -19,8 +19,8 @@ pub struct DataRules {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6), regex(pattern = DURATION))]
     pub interval: Option<String>,
-    /// The largest lag at which a copy takes over from a lost primary by itself: at least `interval` plus `10s`. Default: `30s` plus three
-    /// intervals. An older copy waits for `kubectl hanse accept-loss`.
+    /// Maximum lag at which a copy automatically replaces a lost primary; at least `interval` plus `10s`. Defaults to `30s`
+    /// plus three intervals. An older copy waits for `kubectl hanse accept-loss`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6), regex(pattern = DURATION))]
     pub max_loss: Option<String>,
@@ -28,8 +28,8 @@ pub struct DataRules {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub accept_loss: Option<i64>,
-    /// Members whose copy is to be deleted and made again, each with the `epoch` of that copy in `status.data.copies`. At most 32.
-    /// `kubectl hanse resync` sets it.
+    /// Members whose copy is to be deleted and recreated, each with the `epoch` of that copy in `status.data.copies`. At
+    /// most 32. `kubectl hanse resync` sets it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::epoch_by_member")]
     pub resync: BTreeMap<String, i64>,
@@ -69,11 +69,11 @@ pub struct DataStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CopyStatus {
-    /// The member.
+    /// Name of the member that holds the copy.
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub member: String,
-    /// `Pending`: the first copy is not complete. `Current`: its lag is within `maxLoss`. `Behind`: it is not. `Diverged`: the data of a
-    /// former primary, kept until `kubectl hanse resync`. `Lost`: the member's lease has ended.
+    /// `Pending`: the first copy is not complete. `Current`: the lag is within `maxLoss`. `Behind`: the lag exceeds `maxLoss`. `Diverged`:
+    /// the data of a former primary, kept until `kubectl hanse resync`. `Lost`: the member's lease has expired.
     pub state: CopyState,
     /// The epoch at which the member got this role.
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
@@ -85,7 +85,7 @@ pub struct CopyStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub lag_seconds: Option<i64>,
-    /// Why copying fails, or the next step for the user. At most 1024 characters.
+    /// The replication error, or the next step for the user. At most 1024 characters.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 1024))]
     pub message: String,

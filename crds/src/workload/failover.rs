@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use super::is_default;
 use crate::schema::{DURATION, DURATION_OR_NEVER};
 
-/// What stands for no time at all where a duration may stand.
+/// The value of a duration field that disables the timeout.
 pub const NEVER: &str = "Never";
 
-/// When a part of a workload leaves a member.
+/// Rules for moving replicas away from a failed member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[x_kube(validation = Rule::new("!has(self.unplaceableAfter) || (duration(self.unplaceableAfter) >= duration('1s') \
     && duration(self.unplaceableAfter) <= duration('24h'))")
@@ -29,40 +29,39 @@ pub const NEVER: &str = "Never";
     .field_path(".hardStop"))]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverRules {
-    /// How long the part of a member that is lost waits there before it runs elsewhere: `1s` to `24h`, or `Never`. By default it
-    /// does not wait. For what has its data in one place. While it waits, nothing runs in addition for that member either.
+    /// Delay before the replicas of a lost member are rescheduled: `1s` to `24h`, or `Never`. Defaults to no delay. Intended for workloads
+    /// whose data is in a single cluster. During the delay, no surge replicas run for that member either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6), regex(pattern = DURATION_OR_NEVER))]
     pub after: Option<String>,
-    /// What a member does with its part when no quorum has answered it for as long as its lease lasts: `KeepRunning` (default) or
-    /// `Stop`. Others take the part over at about that time, so with `KeepRunning` it may run twice until the member is back. Mode
-    /// `Single` always stops.
+    /// Action that a member takes when it has not reached a quorum for the lease duration: `KeepRunning` (default) or
+    /// `Stop`. Other members take over its replicas at about that time, so with `KeepRunning` they may run twice until the
+    /// member reconnects. Mode `Single` always stops.
     #[serde(default, skip_serializing_if = "is_default")]
     pub on_disconnect: OnDisconnect,
-    /// How long a member may refuse its part (a port is taken, a quota is used up, its admission says no) before that part
-    /// moves to a member that takes it: `1s` to `24h`, default `60s`. It stays if something of it runs there and no other
-    /// member is ready with this version, and if no other member can host it. Mode `Duplicated` moves nothing.
+    /// Time that a member may refuse its placement (port conflict, exceeded quota, admission denial) before the replicas move to a member
+    /// that accepts them: `1s` to `24h`. Defaults to `60s`. The placement stays if it is partly running and no other member is ready with
+    /// this version, or if no other member can host it. Has no effect in mode `Duplicated`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6), regex(pattern = DURATION))]
     pub unplaceable_after: Option<String>,
-    /// How long replicas that were ready and no longer are, or whose pods find no node, stay with their member before they run
-    /// elsewhere: `1s` to `24h`, or `Never`. Default: `60s`, and `Never` for mode `Single` and where a pod has a claim. They stay if
-    /// no other member is ready with this version, so that what fails everywhere is not moved around. Mode `Duplicated` moves
-    /// nothing.
+    /// Time before replicas that became unready, or whose pods are unschedulable, move to another member: `1s` to `24h`, or `Never`.
+    /// Defaults to `60s`, or to `Never` in mode `Single` and for pods with a volume claim. Replicas stay if no other member is ready with
+    /// this version, so a version that fails everywhere is not moved around. Has no effect in mode `Duplicated`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6), regex(pattern = DURATION_OR_NEVER))]
     pub unhealthy_after: Option<String>,
-    /// When what others took over from a member that was lost or drained moves back.
+    /// Rules for moving replicas back to a member that was lost or drained.
     #[serde(default, skip_serializing_if = "is_default")]
     pub failback: FailbackRules,
-    /// Whether replicas run elsewhere in addition while a member that has some is silent and not yet lost: `MemberSilent`
-    /// (default) or `Never`. They go again when it is heard. Only mode `Divided`, and only if the workload consists of built-in
-    /// kinds other than `StatefulSet`, `DaemonSet` and `PersistentVolumeClaim`, and its jobs and pods have succeeded.
+    /// Whether extra replicas start elsewhere while a host is silent but not yet lost: `MemberSilent` (default) or `Never`. They are
+    /// removed when the host responds again. Applies only in mode `Divided`, and only if the workload consists of built-in kinds other than
+    /// `StatefulSet`, `DaemonSet` and `PersistentVolumeClaim`, and its Jobs and Pods have succeeded.
     #[serde(default, skip_serializing_if = "is_default")]
     pub surge: SurgeWhen,
-    /// Who stops the copy of mode `Single` when its member's lease is over. `Operator` (default): the member's operator, through
-    /// the API server. `Sidecar`: also a container beside it, which ends the pod's processes when no operator of the member says
-    /// that it may run, and lets them start only when one does. The pods then share their process namespace.
+    /// Component that stops a `Single` workload when its member's lease expires. `Operator` (default): the member's
+    /// operator, through the API server. `Sidecar`: also a sidecar container, which lets the pod's processes start and run
+    /// only while an operator of the member confirms that they may. The pods then use a shared process namespace.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fencing: FencedBy,
     /// With `fencing: Sidecar`: kill the pods at once when their member's lease ends, without SIGTERM or a grace period. The workload then
@@ -70,15 +69,15 @@ pub struct FailoverRules {
     /// the wait from its next planned move on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub hard_stop: bool,
-    /// How many more members have its objects ready and run nothing of it: 0 (default) to 10. What scales has 0 replicas there, a
-    /// `CronJob` or `Job` is suspended, and a `DaemonSet` or `Pod` is made when it is needed. These members take over first. They
-    /// keep no room free and pull no images before. Not for mode `Duplicated`, which runs everywhere.
+    /// Number of standby members, which have the objects applied but run no pods: 0 (default) to 10. In a standby, scalable objects have 0
+    /// replicas, a `CronJob` or `Job` is suspended, and a `DaemonSet` or `Pod` is created only when needed. Standbys take over first. They
+    /// reserve no capacity and do not pre-pull images. Not for mode `Duplicated`, which runs everywhere.
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(range(min = 0, max = 10))]
     pub standby: i32,
 }
 
-/// When what others took over from a member that was lost or drained moves back.
+/// Rules for moving replicas back to a member that was lost or drained.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[x_kube(validation = Rule::new("!has(self.after) || self.after == 'Never' \
     || (duration(self.after) >= duration('1s') && duration(self.after) <= duration('24h'))")
@@ -86,14 +85,14 @@ pub struct FailoverRules {
     .field_path(".after"))]
 #[serde(rename_all = "camelCase")]
 pub struct FailbackRules {
-    /// How long that member must be back without a break: `1s` to `24h`, or `Never`; default `10m`. Its part is made ready there
-    /// first. Only where replicas may run in addition, as for `surge`; nothing else moves back by itself.
+    /// Time that the member must be continuously available before failback: `1s` to `24h`, or `Never`. Defaults to `10m`.
+    /// Its replicas become ready there first. Only workloads that qualify for `surge` fail back automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6), regex(pattern = DURATION_OR_NEVER))]
     pub after: Option<String>,
 }
 
-/// What a member does with its part of a workload while its lease is over.
+/// Action that a member takes on its replicas while its lease is expired.
 #[derive(
     Clone,
     Copy,
@@ -109,14 +108,14 @@ pub struct FailbackRules {
     JsonSchema,
 )]
 pub enum OnDisconnect {
-    /// It runs on.
+    /// Keep the replicas running.
     #[default]
     KeepRunning,
-    /// It is stopped, and runs again when the member still has it when it is back.
+    /// Stop the replicas, and restart them if the member still has the placement when it reconnects.
     Stop,
 }
 
-/// Who stops a copy of mode `Single` when its member's lease is over.
+/// Component that stops a `Single` workload when its member's lease expires.
 #[derive(
     Clone,
     Copy,
@@ -135,11 +134,11 @@ pub enum FencedBy {
     /// The operator of the member, through its API server.
     #[default]
     Operator,
-    /// A container in the same pod too.
+    /// A sidecar container in the same pod, in addition to the operator.
     Sidecar,
 }
 
-/// When replicas run in addition to what was asked for.
+/// Trigger for surge replicas, which run in addition to the desired count.
 #[derive(
     Clone,
     Copy,
@@ -155,7 +154,7 @@ pub enum FencedBy {
     JsonSchema,
 )]
 pub enum SurgeWhen {
-    /// While a member that has some is silent.
+    /// While a host is silent.
     #[default]
     MemberSilent,
     /// Never.

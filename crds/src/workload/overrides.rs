@@ -1,4 +1,4 @@
-//! What is different about a workload's objects in some of the members.
+//! Per-member changes to the objects of a workload.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -7,84 +7,85 @@ use serde::{Deserialize, Serialize};
 use super::MemberSelector;
 use crate::schema::{self, IMAGE_REGISTRY};
 
-/// A change of some manifests in some members. `imageRegistry` comes first, then `merge`, then `patch`; at least one is needed.
+/// A change to selected manifests in selected members. `imageRegistry` is applied first, then `merge`, then `patch`; at
+/// least one is required.
 ///
-/// None of them changes which object it is, its namespace, how many replicas it has, or annotations of `hanse.dev/`. In values of
-/// `merge` and `patch`, `$(member:KEY)` stands for the value of a label of the member, those like `hanse.dev/region` included; a member
-/// without that label refuses its part.
+/// An override cannot change an object's identity, namespace, replica count or `hanse.dev/` annotations. In the values of
+/// `merge` and `patch`, `$(member:KEY)` expands to the value of a member label, including built-in labels such as
+/// `hanse.dev/region`. A member without that label refuses the placement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[x_kube(validation = Rule::new("has(self.imageRegistry) || has(self.merge) || has(self.patch)")
     .message("an override must have `imageRegistry`, `merge` or `patch`"))]
 #[serde(rename_all = "camelCase")]
 pub struct Override {
-    /// What a member must be for it to be changed there. Absent: it is in every member.
+    /// Label selector for the members that the override applies to. Defaults to all members.
     #[serde(default, skip_serializing_if = "MemberSelector::is_empty")]
     pub members: MemberSelector,
-    /// Which manifests are changed. Absent: all.
+    /// Selects the manifests to change. Defaults to all manifests.
     #[serde(default, skip_serializing_if = "OverriddenManifests::is_empty")]
     pub manifests: OverriddenManifests,
-    /// Where the images of containers and init containers come from instead of their own registry: `HOST`, `HOST:PORT` or
-    /// either with a path. `ghcr.io/acme/web:1` becomes `HOST/acme/web:1`, and `nginx` becomes `HOST/nginx`.
+    /// Replacement registry for the images of containers and init containers: `HOST` or `HOST:PORT`, with an optional path.
+    /// `ghcr.io/acme/web:1` becomes `HOST/acme/web:1`, and `nginx` becomes `HOST/nginx`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), regex(pattern = IMAGE_REGISTRY))]
     pub image_registry: Option<String>,
-    /// Fields with their values, laid over the manifest as a JSON merge patch does: objects are merged, anything else is
-    /// replaced, lists too. Remove fields with `patch`: a `null` in here is dropped when the object is stored.
+    /// JSON merge patch for the manifest: objects are merged; all other values, including lists, are replaced. Use `patch`
+    /// to remove fields, because a `null` here is dropped when the object is stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub merge: Option<serde_json::Value>,
-    /// Operations of a JSON patch, at most 64.
+    /// JSON patch operations, at most 64.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 64))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub patch: Vec<PatchOperation>,
 }
 
-/// Some of the manifests. All parts given must be theirs.
+/// Selects manifests. All specified fields must match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OverriddenManifests {
-    /// Their kind, for example `Deployment`. Absent: any.
+    /// Kind to match, for example `Deployment`. Defaults to any kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub kind: Option<String>,
-    /// Their `metadata.name`. Absent: any.
+    /// The `metadata.name` to match. Defaults to any name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub name: Option<String>,
 }
 
 impl OverriddenManifests {
-    /// Whether it is all of them.
+    /// Whether the selector matches all manifests.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.kind.is_none() && self.name.is_none()
     }
 }
 
-/// One operation of a JSON patch (RFC 6902).
+/// A JSON patch operation (RFC 6902).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[x_kube(validation = Rule::new("(self.op == 'move') == has(self.from)")
-    .message("`from` must be there for 'move', and only there")
+    .message("`from` must be set for 'move', and only for 'move'")
     .field_path(".from"))]
 #[serde(rename_all = "camelCase")]
 pub struct PatchOperation {
-    /// What is done. A `test` that fails makes the whole override fail.
+    /// The operation to perform. A failed `test` fails the whole override.
     pub op: PatchOperator,
-    /// Which field, as a JSON pointer, for example `/spec/template/spec/containers/0/image`; `~1` stands for `/` in a name.
+    /// JSON pointer to the target field, for example `/spec/template/spec/containers/0/image`. `~1` escapes `/` in a name.
     #[schemars(length(max = 1024))]
     pub path: String,
-    /// For `move`: where it was.
+    /// JSON pointer to the source field of a `move`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub from: Option<String>,
-    /// For `add`, `replace` and `test`: the value. Not `null`, which is dropped when the object is stored.
+    /// Value for `add`, `replace` and `test`. Cannot be `null`, which is dropped when the object is stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::anything")]
     pub value: Option<serde_json::Value>,
 }
 
-/// What an operation of a JSON patch does.
+/// The type of a JSON patch operation.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
@@ -92,9 +93,9 @@ pub struct PatchOperation {
 pub enum PatchOperator {
     /// Sets a field, or inserts into a list.
     Add,
-    /// Takes a field away.
+    /// Removes a field.
     Remove,
-    /// Replaces a field that is there.
+    /// Replaces an existing field.
     Replace,
     /// Moves a field.
     Move,

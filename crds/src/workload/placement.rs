@@ -16,19 +16,19 @@ use crate::{
     schema::{self, DNS_LABEL_OR_ALL, JURISDICTION, MAX_PRICE},
 };
 
-/// One of the manifests.
+/// Reference to a manifest of the workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ScaledObject {
-    /// Its kind, for example `Deployment`.
+    /// Kind of the manifest, for example `Deployment`.
     #[schemars(length(min = 1, max = 63))]
     pub kind: String,
-    /// Its `metadata.name`.
+    /// The `metadata.name` of the manifest.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 }
 
-/// How many replicas to run and in which members.
+/// Replica count and scheduling constraints.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[x_kube(validation = Rule::new("self.mode != 'Single' || !has(self.replicas) || self.replicas <= 1")
     .message("`replicas` must be 0, 1 or absent when `mode` is 'Single'")
@@ -50,127 +50,126 @@ pub struct ScaledObject {
     .field_path(".divide"))]
 #[serde(rename_all = "camelCase")]
 pub struct Placement {
-    /// `Divided` (default): the replicas are shared out over the hosts. `Duplicated`: every host runs all of them.
-    /// `Single`: one copy in one host, and never two at the same time.
+    /// Placement mode. `Divided` (default): the replicas are divided among the hosts. `Duplicated`: every host runs all
+    /// replicas. `Single`: one copy in one host, never two at the same time.
     #[serde(default)]
     pub mode: PlacementMode,
-    /// How many replicas to run, 0 to 100000: in total for `Divided`, in each host for `Duplicated`; at most 1 for
-    /// `Single`. Absent: every manifest has its own number in `spec.replicas`. With 0 all objects exist and nothing runs.
-    /// Where several manifests have replicas, any other number needs `scales`.
+    /// Number of replicas, 0 to 100000: the total for `Divided`, per host for `Duplicated`, at most 1 for `Single`.
+    /// Defaults to the `spec.replicas` of each manifest. With 0, all objects exist but no pods run. If several manifests
+    /// have replicas, any other value requires `scales`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 100_000))]
     pub replicas: Option<i32>,
-    /// How many replicas there are instead from some times on, by the clock of the leader: the entry whose time came last decides. At most
-    /// 16. Where an autoscaler among the manifests decides how many there are, it is the least. `kubectl scale` changes `replicas`, which
-    /// does not count then.
+    /// Scheduled replica counts, at most 16. The entry whose schedule fired last, by the leader's clock, overrides `replicas`, so `kubectl
+    /// scale` then has no effect. If the manifests include an autoscaler, the scheduled count is the minimum.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub replicas_at: Vec<ReplicasAt>,
-    /// The manifest that `replicas` is about. Needed where several have replicas; the others keep their own number.
+    /// The manifest that `replicas` applies to. Required if several manifests have replicas; the others keep their own count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scales: Option<ScaledObject>,
-    /// What a member must be to host this workload. Absent: any member will do.
+    /// Requirements that a member must meet to host this workload. Defaults to any member.
     #[serde(default, skip_serializing_if = "Requirements::is_empty")]
     pub require: Requirements,
-    /// The most that an hour of one replica may cost, in millionths of the federation's currency, by the `spec.prices` of a member and by
-    /// what one pod of each manifest requests. A pod that requests no `cpu` or `memory` counts with 100m and 200Mi. A member that costs
-    /// more, or has no prices, never hosts it. Absent: any price.
+    /// Maximum hourly price of one replica, in millionths of the federation's currency, computed from the member's
+    /// `spec.prices` and the requests of one pod of each manifest. A pod without `cpu` or `memory` requests counts as 100m
+    /// and 200Mi. Members that cost more, or have no prices, are excluded. Defaults to no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_PRICE))]
     pub max_price: Option<i64>,
-    /// Which members it goes to first, at most 4 rules; the first that tells two members apart decides, unless they have weights. The next
-    /// best get what these have no room for. Nothing that runs moves because of it, and `spread` comes before it. Absent: it is shared out
-    /// evenly.
+    /// Scheduling preferences, at most 4. Without weights, the first rule that distinguishes two members decides. Replicas
+    /// that do not fit in the preferred members go to the next best. Preferences do not move running replicas, and `spread`
+    /// takes precedence. By default, replicas are divided evenly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     #[x_kube(validation = Rule::new("self.all(it, has(it.weight)) || self.all(it, !has(it.weight))")
         .message("either all preferences must have a `weight`, or none"))]
     pub prefer: Vec<Preference>,
-    /// How many replicas members get in relation to others, at least, and at most. At most 16 rules; the first that matches a member
-    /// applies, and without one its weight is 1. Only with mode `Divided` and without `spread`. A new weight moves nothing that runs.
+    /// Relative weights and minimum and maximum replica counts per member. At most 16 rules. The first matching rule applies; the default
+    /// weight is 1. Only in mode `Divided` and without `spread`. Changing a weight does not move running replicas.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub weights: Vec<Weight>,
-    /// `Evenly` (default): members without a `weight` get equally many replicas. `ByCapacity`: replicas that are added are shared out in
-    /// proportion to how many each member has room for. `ByPreference`: in proportion to how well each meets `prefer`, which has weights,
-    /// so that the best get most of them and not all. Only with mode `Divided`, without `spread` and without any `weight`.
+    /// Strategy for dividing replicas. `Evenly` (default): members without a `weight` get equal shares. `ByCapacity`: new replicas are
+    /// divided in proportion to each member's free capacity. `ByPreference`: in proportion to each member's score on the weighted `prefer`
+    /// rules, so the best members get most replicas but not all. Only in mode `Divided`, without `spread` and without any `weight`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub divide: Division,
-    /// `FederatedWorkload`s of this namespace beside which it runs: only in members that run all of them. It follows them when they move.
-    /// At most 8.
+    /// Affinity: names of `FederatedWorkload`s in this namespace, at most 8. This workload runs only in members that run
+    /// all of them, and follows them when they move.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 253)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub together: BTreeSet<String>,
-    /// `FederatedWorkload`s of this namespace from which it keeps away: it begins in no member that runs one of them, and moves elsewhere if
-    /// one comes. At most 8.
+    /// Anti-affinity: names of `FederatedWorkload`s in this namespace, at most 8. This workload is not scheduled to a
+    /// member that runs any of them, and moves away if any of them arrives.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 253)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub apart: BTreeSet<String>,
-    /// `Never` (default): nothing that runs moves because another member could run it. `WhenUneven`: members that have none of it, or at
-    /// least a tenth and two replicas less than their part, get it once they have been there for ten minutes, where that makes it more
-    /// even, or where `prefer` puts them first. It is ready there before others give it up.
+    /// Rebalancing policy. `Never` (default): running replicas do not move just because another member could run them. `WhenUneven`: a
+    /// member that has no replicas, or is at least 10% and two replicas below its share, receives replicas after ten minutes of
+    /// availability, if that improves the balance or `prefer` ranks it first. New replicas are ready before the old replicas are removed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rebalance: Rebalance,
-    /// Until then it moves as with `rebalance: WhenUneven`, and without the ten minutes. `kubectl hanse rebalance` sets it.
+    /// Until this time, rebalance as with `WhenUneven`, without the ten-minute delay. `kubectl hanse rebalance` sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebalance_until: Option<Time>,
-    /// How many replicas may move within an hour because of `rebalance` and `rebalanceUntil`, 1 to 100000. Absent: any number.
+    /// Maximum number of replicas that `rebalance` and `rebalanceUntil` may move per hour, 1 to 100000. Defaults to no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100_000))]
     pub moves_per_hour: Option<i32>,
-    /// What it must survive the loss of any one of, and of everything smaller: `Cluster` (default), `Region`, `Provider` or
-    /// `Owner`. Whether it does is the condition `Survivable`: somebody else may host it then, and enough voters are left to
-    /// decide so. It moves nothing.
+    /// Failure domain whose loss the workload must survive, including all smaller domains: `Cluster` (default), `Region`,
+    /// `Provider` or `Owner`. The condition `Survivable` reports whether, after the loss of any one such domain, another
+    /// member may host the workload and the remaining voters have a quorum. This field does not move replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "FailureDomain")]
     pub survive: Option<FailureDomain>,
-    /// In how many failure domains it runs, and how evenly. At most 4 rules. They hold for what runs: replicas move if they have
-    /// to. What would break a rule is not placed, and `Placed` says so.
+    /// Topology spread constraints across failure domains, at most 4. They also apply to running replicas, which move if
+    /// necessary. Replicas that would violate a constraint are not scheduled, and the condition `Placed` reports it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub spread: Vec<Spread>,
-    /// Taints of members that do not keep it away. At most 16.
+    /// Tolerations for member taints. At most 16.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub tolerations: Vec<Toleration>,
-    /// The jurisdictions this workload may be in, such as `EU` or `CH`, with all that is part of them: `DE` is in `EU`,
-    /// `US-CA` in `US`. A member in another one, or in none, never hosts it, not even when all others are lost. Absent: anywhere.
+    /// Jurisdictions that this workload may run in, such as `EU` or `CH`, including their subdivisions: `DE` is in `EU`, `US-CA` in `US`. A
+    /// member in another jurisdiction, or in none, is excluded even if all other members are lost. Defaults to anywhere.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(length(max = 32), inner(length(min = 1, max = 32), regex(pattern = JURISDICTION)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub domicile: BTreeSet<String>,
-    /// The other owners that may host this workload, and so read its Secrets. `[]`: own clusters only. `*`: any owner that grants it, and
-    /// with Secrets any such owner that is endorsed. Absent: the chart value `placement.defaultOwners`, or else `*`.
+    /// Other owners that may host this workload, and so read its Secrets. `[]`: own clusters only. `*`: any owner with a matching grant;
+    /// with Secrets, that owner must also be endorsed. Defaults to the chart value `placement.defaultOwners`, or else `*`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Vec<String>", length(max = 64), inner(length(min = 1, max = 40), regex(pattern = DNS_LABEL_OR_ALL)))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub owners: Option<BTreeSet<String>>,
 }
 
-/// So many replicas from a time on.
+/// A replica count that takes effect on a schedule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicasAt {
-    /// When: minute, hour, day of the month, month and day of the week, as in a `CronJob`. For example `0 8 * * 1-5`.
+    /// Schedule in cron format, as in a `CronJob`: minute, hour, day of month, month, day of week. For example `0 8 * * 1-5`.
     #[schemars(length(min = 9, max = 100))]
     pub schedule: String,
-    /// In which time zone, by its name in the IANA database, such as `Europe/Berlin`. Absent: UTC.
+    /// IANA time zone name for the schedule, such as `Europe/Berlin`. Defaults to UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 100))]
     pub time_zone: Option<String>,
-    /// How many replicas, 0 to 100000; at most 1 for mode `Single`.
+    /// Number of replicas, 0 to 100000; at most 1 in mode `Single`.
     #[schemars(range(min = 0, max = 100_000))]
     pub replicas: i32,
 }
 
-/// A rule about the failure domains of one kind in which a workload runs.
+/// A topology spread constraint for one type of failure domain.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[x_kube(validation = Rule::new("has(self.by) != has(self.label)")
     .message("a rule must have either `by` or `label`"))]
@@ -181,36 +180,37 @@ pub struct ReplicasAt {
     .field_path(".min"))]
 #[serde(rename_all = "camelCase")]
 pub struct Spread {
-    /// The kind of domains: `Cluster`, `Region` (of one provider), `Provider` or `Owner`. A member whose provider or region is not
-    /// given is a domain of its own.
+    /// Type of failure domain: `Cluster`, `Region` (within a provider), `Provider` or `Owner`. A member without a provider
+    /// or region is its own domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "FailureDomain")]
     pub by: Option<FailureDomain>,
-    /// Instead of `by`: a label of members; those with the same value are one domain. A member without it is a domain of its own.
+    /// Member label key, as an alternative to `by`. Members with the same value form a domain; a member without the label
+    /// is its own domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 317))]
     pub label: Option<String>,
-    /// The fewest domains it runs in, 1 to 100. Replicas move into a domain without any if it runs in fewer.
+    /// Minimum number of domains, 1 to 100. If the workload runs in fewer, replicas move to an empty domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100))]
     pub min: Option<i32>,
-    /// The most domains it runs in, 1 to 100.
+    /// Maximum number of domains, 1 to 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100))]
     pub max: Option<i32>,
-    /// By how many replicas the domains it runs in differ at most, 1 to 100000. Only with mode `Divided`. A domain in which none runs
-    /// does not count: one that is new, or returns, moves nothing.
+    /// Maximum difference in replica count between domains, 1 to 100000. Only in mode `Divided`. Domains without replicas
+    /// are ignored, so a new or returning domain moves no replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100_000))]
     pub max_skew: Option<i32>,
 }
 
-/// What can be lost at once.
+/// A set of members that can fail together.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum FailureDomain {
-    /// One member.
+    /// A single member.
     Cluster,
     /// The members of one provider in one region.
     Region,
@@ -220,25 +220,25 @@ pub enum FailureDomain {
     Owner,
 }
 
-/// Taints of members that do not keep a workload away. All parts given must be those of the taint.
+/// A toleration for member taints. All specified fields must match the taint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Toleration {
-    /// The taint's key. Absent: any.
+    /// Taint key to match. Defaults to any key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 317))]
     pub key: Option<String>,
-    /// Its value. Absent: any.
+    /// Taint value to match. Defaults to any value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub value: Option<String>,
-    /// Its effect. Absent: any.
+    /// Taint effect to match. Defaults to any effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "TaintEffect")]
     pub effect: Option<TaintEffect>,
 }
 
-/// How replicas spread over hosts.
+/// Distribution of replicas among hosts.
 #[derive(
     Clone,
     Copy,
@@ -254,49 +254,49 @@ pub struct Toleration {
     JsonSchema,
 )]
 pub enum PlacementMode {
-    /// Shared out over the hosts.
+    /// The replicas are divided among the hosts.
     #[default]
     Divided,
-    /// All of them in every host.
+    /// Every host runs all replicas.
     Duplicated,
     /// One copy in one host, never two at the same time.
     Single,
 }
 
-/// What a member must be to host a workload. All of it must hold.
+/// Requirements that a member must meet to host a workload. All must be met.
 ///
-/// Every member has, besides those in its `spec.labels`, the labels `hanse.dev/member`, `hanse.dev/owner`, `hanse.dev/provider`,
-/// `hanse.dev/region` and `hanse.dev/jurisdiction`, as far as they are known.
+/// In addition to its `spec.labels`, every member has the labels `hanse.dev/member`, `hanse.dev/owner`,
+/// `hanse.dev/provider`, `hanse.dev/region` and `hanse.dev/jurisdiction`, where their values are known.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Requirements {
-    /// What must hold of its labels.
+    /// Label selector that the member must match.
     #[serde(flatten)]
     pub labels: MemberSelector,
-    /// An expression of CEL that must be true of `member`, which has the fields `name`, `owner`, `provider`, `region`, `jurisdiction`,
-    /// `labels` and `prices`. For example `member.owner == 'acme' || member.prices.cpu <= 20000`.
+    /// CEL expression that must be true for `member`, which has the fields `name`, `owner`, `provider`, `region`,
+    /// `jurisdiction`, `labels` and `prices`. For example `member.owner == 'acme' || member.prices.cpu <= 20000`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub cel: Option<String>,
 }
 
 impl Requirements {
-    /// Whether any member meets them.
+    /// Whether every member meets the requirements.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.cel.is_none()
     }
 }
 
-/// Some of the members, by their labels. All of it must hold. They have the same labels as for `placement.require`.
+/// Label selector for members. All requirements must match. The labels are the same as for `placement.require`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberSelector {
-    /// Labels the member must have, every one with exactly this value. At most 64.
+    /// Labels that the member must have, with exactly these values. At most 64.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::labels")]
     pub match_labels: BTreeMap<String, String>,
-    /// What else must hold of its labels. At most 16.
+    /// Label selector requirements, all of which must match. At most 16.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
@@ -304,44 +304,44 @@ pub struct MemberSelector {
 }
 
 impl MemberSelector {
-    /// Whether it is all of them.
+    /// Whether the selector matches all members.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.match_labels.is_empty() && self.match_expressions.is_empty()
     }
 }
 
-/// A condition on one label of a member.
+/// A label selector requirement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[x_kube(validation = Rule::new("(self.operator in ['In', 'NotIn']) == (has(self.values) && size(self.values) > 0)")
     .message("`values` must have a value for 'In' and 'NotIn', and none for 'Exists' and 'DoesNotExist'")
     .field_path(".values"))]
 #[serde(rename_all = "camelCase")]
 pub struct LabelExpression {
-    /// The label.
+    /// The label key that the requirement applies to.
     #[schemars(length(min = 1, max = 317))]
     pub key: String,
-    /// `In`: it is there with one of `values`. `NotIn`: it is absent or has another value. `Exists`: it is there.
-    /// `DoesNotExist`: it is absent.
+    /// `In`: the label's value is in `values`. `NotIn`: the label is absent or its value is not in `values`. `Exists`: the
+    /// label is present. `DoesNotExist`: the label is absent.
     pub operator: LabelOperator,
-    /// At most 64.
+    /// Label values for `In` and `NotIn`. At most 64.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 63)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub values: BTreeSet<String>,
 }
 
-/// How a label is compared.
+/// The operator of a label selector requirement.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum LabelOperator {
-    /// It is there with one of the values.
+    /// The label's value is in the list.
     In,
-    /// It is absent or has another value.
+    /// The label is absent or its value is not in the list.
     NotIn,
-    /// It is there.
+    /// The label is present.
     Exists,
-    /// It is absent.
+    /// The label is absent.
     DoesNotExist,
 }

@@ -1,4 +1,4 @@
-//! Which members a `FederatedWorkload` goes to first, and how many replicas each gets.
+//! Scheduling preferences and replica weights of a `FederatedWorkload`.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -6,33 +6,32 @@ use serde::{Deserialize, Serialize};
 
 use super::placement::MemberSelector;
 
-/// Which members come before others.
+/// A scheduling preference that ranks members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[x_kube(validation = Rule::new("(has(self.members) ? 1 : 0) + (has(self.price) ? 1 : 0) + (has(self.images) ? 1 : 0) == 1")
     .message("a preference must have one of `members`, `price` and `images`"))]
 #[serde(rename_all = "camelCase")]
 pub struct Preference {
-    /// Those that meet this come before those that do not.
+    /// Prefers members that match this label selector.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<MemberSelector>,
-    /// Instead of `members`: `Lowest`, those where a replica costs less come before those where it costs more, and these before those
-    /// without prices.
+    /// Alternative to `members`. `Lowest` prefers members where a replica costs less. Members without prices rank last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PricePreference")]
     pub price: Option<PricePreference>,
-    /// Instead of `members`: `Present`, those whose nodes have its images come before those that would pull them first. A member that is
-    /// never full does not say which it has.
+    /// Alternative to `members`. `Present` prefers members whose nodes already have the workload's images. A member with
+    /// unlimited capacity does not report its images.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "ImagePreference")]
     pub images: Option<ImagePreference>,
-    /// How much it counts, 1 to 100. With weights all preferences decide together: each counts in full for a member that meets it, and a
-    /// price or missing images in part. Either all preferences have one or none.
+    /// Weight of the preference, 1 to 100. Weighted preferences are summed: a member that meets a preference scores its
+    /// full weight, and a higher price or missing images score a part. Set a weight on all preferences or on none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100))]
     pub weight: Option<i32>,
 }
 
-/// How many replicas some members get.
+/// Replica weight and limits for selected members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[x_kube(validation = Rule::new("has(self.weight) || has(self.min) || has(self.max)")
     .message("a rule must have `weight`, `min` or `max`"))]
@@ -41,24 +40,24 @@ pub struct Preference {
     .field_path(".min"))]
 #[serde(rename_all = "camelCase")]
 pub struct Weight {
-    /// Which members. A single one has the label `hanse.dev/member`.
+    /// Label selector for the members. Use the label `hanse.dev/member` to select a single member.
     pub members: MemberSelector,
-    /// How many for each that a member of weight 1 gets, 1 to 100. Absent: 1.
+    /// Relative weight, 1 to 100. Weight 2 gets twice the replicas of weight 1. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100))]
     pub weight: Option<i32>,
-    /// Each of these members gets so many of each object that is divided before others get more, and gives them up last. What runs
-    /// elsewhere does not move for it.
+    /// Minimum replicas of each divided object per selected member. They are assigned first and removed last. Replicas
+    /// running elsewhere do not move to meet the minimum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100_000))]
     pub min: Option<i32>,
-    /// None of these members has more of an object. What is more moves, if another member has room for it.
+    /// Maximum replicas of each object per selected member. Excess replicas move if another member has capacity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100_000))]
     pub max: Option<i32>,
 }
 
-/// How replicas are shared out between members.
+/// Strategy for dividing replicas among members.
 #[derive(
     Clone,
     Copy,
@@ -74,16 +73,16 @@ pub struct Weight {
     JsonSchema,
 )]
 pub enum Division {
-    /// Equally many to each.
+    /// Equal shares.
     #[default]
     Evenly,
-    /// To each in proportion to how many it could run.
+    /// In proportion to each member's free capacity.
     ByCapacity,
-    /// To each in proportion to how well it meets `prefer`.
+    /// In proportion to each member's score on `prefer`.
     ByPreference,
 }
 
-/// When replicas move though they could stay.
+/// Policy for rebalancing running replicas.
 #[derive(
     Clone,
     Copy,
@@ -102,24 +101,24 @@ pub enum Rebalance {
     /// Never.
     #[default]
     Never,
-    /// When others could run more of it.
+    /// When other members could run more replicas.
     WhenUneven,
 }
 
-/// Which prices come first.
+/// Ranking of members by price.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum PricePreference {
-    /// The lowest.
+    /// Prefer the lowest price.
     Lowest,
 }
 
-/// Which images come first.
+/// Ranking of members by image locality.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum ImagePreference {
-    /// Those that are there.
+    /// Prefer members that already have the images.
     Present,
 }

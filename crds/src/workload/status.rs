@@ -12,16 +12,15 @@ use crate::{
     schema::{self, DNS_LABEL, MAX_SAFE_INTEGER, REASON},
 };
 
-/// Where the workload runs, as the federation last decided and the hosts last reported.
+/// Observed state of the workload, from the latest scheduling decision and the hosts' latest reports.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FederatedWorkloadStatus {
-    /// The `metadata.generation` this status is about. If it is older than the object's, the status is out of date.
+    /// The `metadata.generation` that this status was based on. If it is older than the object's, the status is out of date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub observed_generation: Option<i64>,
-    /// The generation of the workload in the ledger: the same in every cluster of its owner, and one more with every
-    /// accepted change.
+    /// Generation of the workload in the ledger. The same in every cluster of its owner; increases by one with every accepted change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub ledger_generation: Option<i64>,
@@ -29,85 +28,85 @@ pub struct FederatedWorkloadStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub home: Option<String>,
-    /// The owners whose clusters can decrypt the Secrets of this workload, at most 1,000. Absent: it has no sealed values.
+    /// Owners whose clusters can decrypt the Secrets of this workload, at most 1,000. Unset if the workload has no sealed values.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1000), inner(length(min = 1, max = 63)))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub secret_readers: Vec<String>,
-    /// The answers for the names in `spec.traffic`.
+    /// DNS answers for the names in `spec.traffic`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub traffic: Vec<TrafficStatus>,
-    /// The primary and the copies, with `spec.data`.
+    /// State of the primary and its data copies. Set only with `spec.data`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<DataStatus>,
-    /// Replicas asked for, over all members.
+    /// Total number of desired replicas across all members.
     #[serde(default)]
     #[schemars(range(min = 0, max = 100_000_000))]
     pub desired: i32,
-    /// Replicas that are ready, over all members whose lease holds.
+    /// Total number of ready replicas across all members whose lease is held.
     #[serde(default)]
     #[schemars(range(min = 0, max = 100_000_000))]
     pub ready: i32,
-    /// The members it runs in, for reading: up to three names, then how many more, such as `eu-1, us-1, ap-1 +2`.
-    /// Programs read `placements`.
+    /// Human-readable summary of the hosts: up to three names and a count of the rest, such as `eu-1, us-1, ap-1 +2`.
+    /// Programs should read `placements`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub hosts: Option<String>,
-    /// The largest failure domain of which any one can be lost with everything that was asked for still having a place
-    /// to run: `Nothing`, `Cluster`, `Region`, `Provider` or `Owner`.
+    /// Largest failure domain whose loss leaves an eligible host for every desired replica: `Nothing`, `Cluster`, `Region`,
+    /// `Provider` or `Owner`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Survives")]
     pub survives: Option<Survives>,
-    /// The highest epoch of its placements. Grows with every move; what a host applied under a lower one is out of date.
+    /// Highest epoch of the placements. Increases with every move; objects applied under a lower epoch are out of date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub epoch: Option<i64>,
-    /// What the promise "never two" of mode `Single` rests on. `Cooperative`: the old host stops its copy itself when its
-    /// lease ends, before another starts. `None`: no such promise, as in the other modes.
+    /// Fencing mechanism behind the at-most-one guarantee of mode `Single`. `Cooperative`: the old host stops its own copy
+    /// when its lease expires, before another copy starts. `None`: no guarantee, as in the other modes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Fencing")]
     pub fencing: Option<Fencing>,
-    /// Where it runs: one entry for each member that was given a part of it and has not finished removing it.
+    /// Status per host: an entry for each member that has a placement or is still removing it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1000))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["member".into()]))]
     pub placements: Vec<PlacementStatus>,
-    /// The members that have its objects ready without running it, as `spec.failover.standby` asks.
+    /// Standby members, which have the objects applied but run no pods. See `spec.failover.standby`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["member".into()]))]
     pub standbys: Vec<StandbyStatus>,
-    /// How many members were ruled out when hosts were last chosen.
+    /// Number of members excluded in the last scheduling decision.
     #[serde(default)]
     #[schemars(range(min = 0, max = 2_147_483_647))]
     pub excluded_members: i32,
-    /// How many of them for each reason, one CamelCase word.
+    /// Number of excluded members by CamelCase reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::by_reason")]
     pub excluded_by: BTreeMap<String, i32>,
-    /// Why it does not run there: the first three members, by name, that were ruled out for each reason.
+    /// Excluded members: the first three by name for each reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1000))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["member".into()]))]
     pub excluded: Vec<Exclusion>,
-    /// `Ready`: every replica is. `Placed`: every replica has a host. `Compliant`: every host is within the domicile and
-    /// granted. `Survivable`: it survives the loss of any one member, or of what `placement.survive` says.
-    /// `Protected`, only with claims or `spec.data`: a failover would keep the data. `Progressing`: hosts are being changed. `Stalled`: nothing will
-    /// change unless someone acts.
+    /// Conditions of the workload. `Ready`: all replicas are ready. `Placed`: every replica has a host. `Compliant`: every host is within
+    /// the domicile and has a matching grant. `Survivable`: the workload survives the loss of any one member, or of the domain in
+    /// `placement.survive`. `Protected` (only with claims or `spec.data`): a failover would keep the data. `Progressing`: a rollout to the
+    /// hosts is in progress. `Stalled`: no progress is possible without intervention.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }
 
-/// The largest failure domain of which any one can be lost with everything still having a place to run.
+/// Largest failure domain whose loss leaves an eligible host for every replica.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum Survives {
-    /// Losing a single member already leaves too few places.
+    /// The loss of a single member leaves too few hosts.
     Nothing,
     /// Any one member.
     Cluster,
@@ -119,16 +118,16 @@ pub enum Survives {
     Owner,
 }
 
-/// What the promise "never two copies" rests on.
+/// Fencing mechanism behind the at-most-one guarantee.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum Fencing {
-    /// There is no such promise.
+    /// No guarantee.
     None,
-    /// The old host stops its copy itself when its lease ends.
+    /// The old host stops its own copy when its lease expires.
     Cooperative,
-    /// A container in each pod of the copy ends it too, also without an operator or an API server.
+    /// A sidecar in each pod also stops the copy, even without an operator or an API server.
     Sidecar,
 }
 
@@ -142,26 +141,26 @@ pub struct PlacementStatus {
     /// The owner of that member.
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub owner: String,
-    /// Replicas this member was given.
+    /// Number of replicas assigned to this member.
     #[schemars(range(min = 0, max = 100_000))]
     pub replicas: i32,
-    /// How many of these are in addition to what was asked for, because another member is silent. They go when it is heard
-    /// again, and stay when it is lost.
+    /// Number of assigned replicas that are surge replicas for a silent member. They are removed if that member responds
+    /// again, and kept if it is lost.
     #[serde(default, skip_serializing_if = "is_zero")]
     #[schemars(range(min = 0, max = 100_000))]
     pub surge: i32,
-    /// Replicas that are ready there.
+    /// Number of ready replicas in this member.
     #[schemars(range(min = 0, max = 100_000))]
     pub ready: i32,
-    /// The epoch of this placement: its fencing token. Only grows.
+    /// Epoch of this placement, used as its fencing token. Never decreases.
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub epoch: i64,
-    /// `Pending`: decided, not applied yet. `Applied`: the objects exist. `Ready`: and are healthy. `Refused`: the host
-    /// could not apply one of them. `Failed`: one of them cannot become healthy. `Stopped`: the host has stopped its copy because
-    /// its lease ended. `Silent`: the member is silent, so that nothing is known of its replicas, and others run as many in
-    /// addition. `Lost`: the member's lease has ended. `Removing`: the objects are being deleted.
+    /// `Pending`: scheduled but not yet applied. `Applied`: the objects exist. `Ready`: the objects are healthy. `Refused`: the host could
+    /// not apply an object. `Failed`: an object cannot become healthy. `Stopped`: the host stopped its copy because its lease expired.
+    /// `Silent`: the member does not respond, so its replicas are in an unknown state and as many surge replicas run elsewhere. `Lost`: the
+    /// member's lease has expired. `Removing`: the objects are being deleted.
     pub state: PlacementState,
-    /// Why it is in this state, as the host reports it. At most 1024 characters.
+    /// Details about the state, as reported by the host. At most 1024 characters.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 1024))]
     pub message: String,
@@ -175,41 +174,41 @@ fn is_zero(number: &i32) -> bool {
     *number == 0
 }
 
-/// A member that can take the workload over at once.
+/// A standby member, which can take over the workload immediately.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StandbyStatus {
-    /// The member that has its objects.
+    /// Name of the standby member.
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub member: String,
-    /// How far it is, in the words of `placements`: `Ready` when every object exists.
+    /// State of the standby, with the same values as in `placements`. `Ready` means that every object exists.
     pub state: PlacementState,
-    /// Why it is in this state, as the member reports it. At most 1024 characters.
+    /// Details about the state, as reported by the member. At most 1024 characters.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 1024))]
     pub message: String,
 }
 
-/// How far a placement is.
+/// The state of a placement.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum PlacementState {
-    /// Decided, not applied yet.
+    /// Scheduled but not yet applied.
     Pending,
     /// The objects exist.
     Applied,
     /// The objects are healthy.
     Ready,
-    /// The host could not apply one of them.
+    /// The host could not apply an object.
     Refused,
-    /// One of them cannot become healthy.
+    /// An object cannot become healthy.
     Failed,
     /// The host has stopped its copy because its lease ended.
     Stopped,
     /// The member is silent, and others run its replicas in addition.
     Silent,
-    /// The member is heard, and its API server answers nothing: what was reported is old.
+    /// The member sends heartbeats, but its API server does not respond, so the last report is stale.
     Unknown,
     /// The member's lease has ended.
     Lost,
@@ -217,17 +216,17 @@ pub enum PlacementState {
     Removing,
 }
 
-/// A member that does not host the workload, and why.
+/// A member excluded from hosting the workload, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Exclusion {
-    /// The member that was ruled out.
+    /// Name of the excluded member.
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub member: String,
-    /// What ruled it out, as one CamelCase word for programs.
+    /// Machine-readable reason for the exclusion, in CamelCase.
     #[schemars(length(min = 1, max = 128), regex(pattern = REASON))]
     pub reason: String,
-    /// What ruled it out, as a sentence for people. At most 512 characters.
+    /// Human-readable reason for the exclusion. At most 512 characters.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 512))]
     pub message: String,

@@ -14,15 +14,15 @@ pub struct TrafficRoute {
     pub host: String,
     /// The object in `manifests` whose external addresses the name resolves to.
     pub to: TrafficTarget,
-    /// The healthy hosts in an answer: `All` (default), the `First` by `placement.prefer`, or `Weighted`: one host for each query, drawn
-    /// by ready replicas.
+    /// Selects the healthy hosts in a DNS answer: `All` (default), the `First` by `placement.prefer`, or `Weighted`: one
+    /// random host per query, weighted by ready replicas.
     #[serde(default)]
     pub policy: TrafficPolicy,
-    /// How long resolvers may cache an answer: `1s` to `5m`; default `5s`. A host that the workload leaves keeps its pods for that long.
+    /// TTL of DNS answers: `1s` to `5m`. Defaults to `5s`. A host that the workload leaves keeps its pods for that long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6))]
     pub ttl: Option<String>,
-    /// A check of each address by the name servers. A failing address leaves their answers.
+    /// Health probe that the name servers run against each address. A failing address is removed from their answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probe: Option<TrafficProbe>,
     /// The target of a CNAME record at `_acme-challenge.HOST`, which delegates DNS-01 challenges to another zone.
@@ -66,13 +66,13 @@ pub struct TrafficProbe {
     pub path: Option<String>,
 }
 
-/// The answer for one host name.
+/// The DNS answer for a host name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 pub struct TrafficStatus {
-    /// The name.
+    /// The DNS name.
     #[schemars(length(max = 253))]
     pub host: String,
-    /// The addresses that it resolves to unless a probe fails, at most 64.
+    /// Addresses that the name resolves to unless a probe fails, at most 64.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 45)))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
