@@ -7,7 +7,7 @@ image:
   repository: hanse-operator
   # Defaults to the chart's appVersion.
   tag: ""
-  # sha256:... pins the image whatever its tag says.
+  # sha256:... pins the image and overrides the tag.
   digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -16,21 +16,21 @@ member:
   # Both are required and are DNS labels. The name is unique in the federation: no member may have it or have had it.
   name: ""
   owner: ""
-  # The operator creates this cluster's Member object with these. Later it reads the object and ignores these values.
+  # The operator creates this cluster's Member object from these values. Afterwards the object is authoritative.
   provider: ""
   region: ""
   jurisdiction: ""
   labels: {}
-  # Only when this cluster takes the place of one that is gone for good, from a backup of its Secret or volume: the uid of the namespace
-  # kube-system there. The operator's error says it.
+  # Set only when this cluster replaces a permanently lost cluster, from a backup of its Secret or volume: the UID of the namespace
+  # kube-system in the lost cluster. The operator's error message shows the UID.
   replacesCluster: ""
 
-# Groups that users of this cluster may write as a workload's domicile, beside EU, EEA and EFTA: {DACH: [AT, CH, DE]}. The same in all
+# Jurisdiction groups for a workload's domicile, in addition to EU, EEA and EFTA: {DACH: [AT, CH, DE]}. Use the same groups in all
 # clusters of an owner.
 jurisdictions: {}
 
-# Measured: this cluster can run what its nodes have room for, and nothing is placed here that does not fit. The operator reads
-# nodes and pods for it. Elastic: nodes are added when pods wait for them, so this cluster is never full.
+# Measured: capacity is limited by the current nodes, and only replicas that fit are scheduled here. The operator reads
+# nodes and pods to measure it. Elastic: nodes are added for pending pods, so capacity is unlimited.
 capacity: Measured
 
 # Set exactly one of the three. The operator ignores them once its volume holds the data of a member.
@@ -45,18 +45,18 @@ federation:
     key: invitation
 
 standby:
-  # Operators beside the one with the ledger. They keep this member's lease and act while the first one is gone, so that neither an
-  # upgrade nor the loss of a node moves anything. With 0, this cluster counts as lost when its operator is away for longer than a lease.
+  # Number of standby operators. They renew this member's lease and take over while the operator with the ledger is down, so that an
+  # upgrade or a node failure moves no workloads. With 0, this cluster is lost when its operator is down for longer than the lease.
   replicas: 1
 
 peer:
-  # HOST:PORT at which other members reach this one. Without it this member connects to them and never votes.
+  # HOST:PORT advertised to other members. If unset, this member only connects outbound and never votes.
   address: ""
   service:
     # ClusterIP, NodePort or LoadBalancer.
     type: ClusterIP
     port: 7443
-    # Port on each node for type NodePort. With 0, Kubernetes chooses one.
+    # Port on each node for type NodePort. With 0, Kubernetes allocates a port.
     nodePort: 0
     loadBalancerClass: ""
     annotations: {}
@@ -64,8 +64,8 @@ peer:
 # docs/guarantees.md derives the duration of a failover from these.
 timings:
   # Used only by the member that founds the federation (federation.found), when it founds it. Afterwards all members use
-  # the timings that are stored in the federation; the operator logs a value here that differs and does not use it.
-  # Without a value, the founder chooses a lease of 5s and a heartbeat of 500ms.
+  # the timings that are stored in the federation; the operator logs and ignores a differing value here.
+  # Defaults to a lease of 5s and a heartbeat of 500ms.
   lease: null
   heartbeat: null
   # Ignored with a warning: the timings of Raft are derived by the operator.
@@ -74,8 +74,8 @@ timings:
   electionMax: null
 
 notify:
-  # The operator posts a JSON event to the URL in this Secret at each failover. It is a Secret because whoever knows the
-  # URL of a chat system can post there.
+  # The operator posts a JSON event to the URL in this Secret at each failover. It is a Secret because anyone with the
+  # webhook URL of a chat system can post to it.
   urlSecret:
     name: ""
     key: url
@@ -85,8 +85,8 @@ log:
   format: json
   filter: info,openraft=warn
 
-# These count only at installation: Kubernetes refuses an upgrade that changes them. docs/runbooks/ledger-not-open.md has how to
-# enlarge the volume.
+# Immutable after installation: Kubernetes rejects an upgrade that changes these values. docs/runbooks/ledger-not-open.md shows how to
+# expand the volume.
 persistence:
   # Enough for the ledger of a federation with a thousand workloads, and its snapshots.
   size: 1Gi
@@ -97,8 +97,8 @@ persistence:
 
 crds:
   install: true
-  # Keep the definitions when the release is uninstalled. Without them, Kubernetes deletes every FederatedWorkload and HostingPolicy too.
-  # The operator writes the workloads again, but not the HostingPolicy objects: save those before you uninstall with false.
+  # Keep the CRDs when the release is uninstalled. Deleting the CRDs also deletes every FederatedWorkload and HostingPolicy.
+  # The operator recreates the workloads, but not the HostingPolicy objects: back them up before you uninstall with false.
   keep: true
 
 serviceAccount:
@@ -132,14 +132,14 @@ rbac:
   # More kinds, without repeating the list above: [{apiGroups: [cert-manager.io], resources: [certificates]}]
   extraKinds: []
   # Let workloads contain the charts of operators: roles and bindings (with `escalate` and `bind`), CRDs, admission webhooks and
-  # policies, APIServices, and `list` on every kind. The price: an author of workloads in a namespace that may have cluster-scoped
+  # policies, APIServices, and `list` on every kind. Warning: an author of workloads in a namespace that may have cluster-scoped
   # objects, in any cluster of this owner, can become cluster-admin here.
   operators: false
-  # Namespaces whose workloads may contain cluster-scoped objects here, beside the namespaces labelled hanse.dev/cluster-scoped=allowed.
+  # Namespaces whose workloads may contain cluster-scoped objects here, in addition to the namespaces labelled hanse.dev/cluster-scoped=allowed.
   # ["*"] allows all. Never applies to guests.
   clusterScopedFrom: []
   # An existing ClusterRole for the account that applies manifests, instead of the role made from the kinds above. With create: false and
-  # no name here, the operator applies with its own rights.
+  # no name here, the operator applies with its own RBAC permissions.
   workloadRole: ""
 
 guests:
@@ -153,15 +153,15 @@ placement:
 
 # Host names that follow workloads: docs/traffic.md.
 dns:
-  # The zones to answer for; the first zone starts the name server. For another owner's workloads: apps.example.com=OWNER.
+  # The DNS zones to serve; the first zone starts the name server. For another owner's workloads: apps.example.com=OWNER.
   zones: []
   # Zones whose records go into DNSEndpoint objects for external-dns instead, in the same form.
   externalZones: []
   # The NS records of the zones. Defaults to MEMBER.hanse-ns.PARENT for each member that serves a zone.
   nameServers: []
-  # UDP answers a second for one /24 or /56 network; 0 for no limit.
+  # Maximum UDP responses per second per /24 or /56 network; 0 for no limit.
   rateLimit: 1000
-  # Private CIDRs that the probes of workloads may call from here.
+  # Private CIDRs that workload probes may connect to from this cluster.
   probeNetworks: []
   service:
     type: LoadBalancer
@@ -171,12 +171,12 @@ dns:
 # Services that reach across members: docs/gateways.md.
 gateway:
   enabled: false
-  # HOST:PORT at which other members reach it. Defaults to the load balancer of its Service. Without either it only calls out.
+  # HOST:PORT at which other members reach the gateway. Defaults to its Service's load balancer. With neither, it is outbound only.
   address: ""
   replicas: 2
   service:
     type: LoadBalancer
-    # Port on each node for type NodePort. With 0, Kubernetes chooses it.
+    # Port on each node for type NodePort. With 0, Kubernetes allocates a port.
     nodePort: 0
     loadBalancerClass: ""
     annotations: {}
@@ -188,7 +188,7 @@ gateway:
       memory: 512Mi
 
 flowSchema:
-  # Queue the operator's requests apart from those of other ServiceAccounts, so that a busy API server does not delay a failover.
+  # Queue the operator's requests separately from requests of other ServiceAccounts, so that a busy API server does not delay a failover.
   enabled: true
 
 resources:
@@ -201,10 +201,10 @@ resources:
 networkPolicy:
   # Allow connections only to the peer port (other members) and the admin port (probes, metrics).
   enabled: false
-  # Who may connect to the peer port, as `from` of a NetworkPolicy. Empty means everyone. The operator still refuses
-  # every client whose key is not that of a member or a newcomer with an invitation.
+  # Allowed sources for the peer port, as in `from` of a NetworkPolicy. Empty allows all. The operator still refuses
+  # every client that has neither a member's key nor an invitation.
   peerFrom: []
-  # Who may connect to the admin port. Empty means everyone.
+  # Allowed sources for the admin port. Empty allows all.
   adminFrom: []
 
 metrics:

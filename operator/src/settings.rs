@@ -35,22 +35,22 @@ pub struct Arguments {
     pub action: Action,
 }
 
-/// What to do.
+/// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Action {
     /// Run the operator of one cluster.
     Run(Box<RunArguments>),
-    /// End the other processes of this pod when its member's lease is over.
+    /// Terminate the other processes of this pod when its member's lease expires.
     Fence(FenceArguments),
     /// Forward connections between the pods of this cluster and Services in other members.
     Gateway(gateway::GatewayArguments),
     /// Copy the volumes of a workload between members.
     Mover(hanse_mover::Arguments),
-    /// Write the ledger to standard output, while the operator runs. It has all that users wrote, Secrets included: encrypt it.
+    /// Write a backup of the ledger to standard output while the operator runs. It contains all user data, including Secrets: encrypt it.
     Backup(VolumeArguments),
-    /// Put a backup from standard input onto the volume of a member, if no replica of the ledger is left anywhere.
+    /// Restore a backup from standard input to a member's volume, if no replica of the ledger is left anywhere.
     Restore(VolumeArguments),
-    /// Print the custom resource definitions as YAML.
+    /// Print the CRDs as YAML.
     Crds,
     /// Wait up to a minute until the operators at these addresses are ready. `helm test` runs this.
     Ready {
@@ -60,7 +60,7 @@ pub enum Action {
     },
 }
 
-/// Where an operator keeps what it must not lose.
+/// The location of an operator's persistent data.
 #[derive(Debug, Args)]
 pub struct VolumeArguments {
     /// The data directory of the operator
@@ -77,32 +77,32 @@ pub struct RunArguments {
     /// The organisation this cluster belongs to: a DNS label
     #[arg(long, env = "HANSE_OWNER")]
     pub owner: OwnerName,
-    /// The directory of this member's key and its replica of the ledger; must survive restarts
+    /// Directory for this member's key and ledger replica; must persist across restarts
     #[arg(long, env = "HANSE_DATA_DIR")]
     pub data_dir: PathBuf,
-    /// The kubeconfig for this cluster's API server; without it, the pod's service account or the default kubeconfig
+    /// Path to the kubeconfig for this cluster. Defaults to the pod's service account or the default kubeconfig
     #[arg(long, env = "HANSE_KUBECONFIG")]
     pub kubeconfig: Option<PathBuf>,
     /// The namespace of the operator's own objects: inventories and invitations
     #[arg(long, env = "HANSE_NAMESPACE", default_value = "hanse-system")]
     pub namespace: String,
-    /// Where this member has several operators: the Secret that holds its key and its federation, and the Lease that names the
-    /// operator which acts on the cluster. Both have this name
+    /// For a member with several operators: name of both the Secret that holds the member's key and federation, and the Lease that elects
+    /// the active operator
     #[arg(long, env = "HANSE_SHARED_NAME", requires = "operator_name")]
     pub shared_name: Option<String>,
-    /// This operator's name among those of its member, the same after a restart
+    /// Name of this operator within its member; must be stable across restarts
     #[arg(long, env = "HANSE_OPERATOR_NAME")]
     pub operator_name: Option<String>,
-    /// Where to listen for other operators
+    /// Listen address for connections from other operators
     #[arg(long, env = "HANSE_PEER_LISTEN", default_value = "0.0.0.0:7443")]
     pub peer_listen: String,
-    /// HOST:PORT at which other operators reach this one; without it the member dials out only and never votes
+    /// HOST:PORT advertised to other operators; if unset, the member only connects outbound and never votes
     #[arg(long, env = "HANSE_PEER_ADDRESS")]
     pub peer_address: Option<String>,
-    /// Dial the right side wherever the left side is advertised (ADDRESS=ADDRESS), for address translation
+    /// Address translation (ADDRESS=ADDRESS): connect to the second address when a peer advertises the first
     #[arg(long, env = "HANSE_PEER_VIA", value_delimiter = ',', value_parser = pair)]
     pub peer_via: Vec<(String, String)>,
-    /// Where to serve /healthz, /readyz and /metrics
+    /// Listen address for /healthz, /readyz and /metrics
     #[arg(long, env = "HANSE_ADMIN_LISTEN", default_value = "0.0.0.0:7444")]
     pub admin_listen: String,
     /// Found a federation if the data directory is empty
@@ -119,33 +119,33 @@ pub struct RunArguments {
     /// Join with the invitation in this file if the data directory is empty
     #[arg(long, env = "HANSE_INVITATION_FILE")]
     pub invitation_file: Option<PathBuf>,
-    /// If this cluster takes the place of one that is gone for good, and has its key: which. The error without it says it
+    /// ID of the permanently lost cluster that this cluster replaces, using its key. The error without this flag shows the ID
     #[arg(long, env = "HANSE_REPLACES_CLUSTER")]
     pub replaces_cluster: Option<String>,
-    /// First value of `spec.provider` of this cluster's Member object; afterwards the object is authoritative
+    /// Initial `spec.provider` of this cluster's Member object; afterwards the object is authoritative
     #[arg(long, env = "HANSE_PROVIDER", default_value = "")]
     pub provider: String,
-    /// First value of `spec.region`
+    /// Initial `spec.region`
     #[arg(long, env = "HANSE_REGION", default_value = "")]
     pub region: String,
-    /// First value of `spec.jurisdiction`
+    /// Initial `spec.jurisdiction`
     #[arg(long, env = "HANSE_JURISDICTION", default_value = "")]
     pub jurisdiction: String,
-    /// First values of `spec.labels` (KEY=VALUE, repeatable)
+    /// Initial `spec.labels` (KEY=VALUE, repeatable)
     #[arg(long = "label", env = "HANSE_LABELS", value_delimiter = ',', value_parser = pair)]
     pub labels: Vec<(String, String)>,
-    /// What users of this cluster may write as a domicile beside the groups that every operator knows (NAME=CODE+CODE, repeatable)
+    /// Jurisdiction groups that workloads may use as a domicile, in addition to the built-in groups (NAME=CODE+CODE, repeatable)
     #[arg(long = "jurisdictions", env = "HANSE_JURISDICTIONS", value_delimiter = ',', value_parser = pair)]
     pub jurisdictions: Vec<(String, String)>,
-    /// Whether this cluster is full when its nodes are (Measured), or gets more nodes when pods wait for them (Elastic)
+    /// Whether capacity is limited by the current nodes (Measured), or nodes are added for pending pods (Elastic)
     #[arg(long, env = "HANSE_CAPACITY", value_enum, default_value_t)]
     pub capacity: CapacityPolicy,
-    /// How long a member may send no heartbeat before it is lost, when this member founds a federation [default: 5s].
-    /// Later the federation's own timings apply, and a flag that differs from them is reported and not used
+    /// Lease duration: time without a heartbeat before a member is lost. Used only when founding a federation [default: 5s]. Afterwards the
+    /// federation's timings apply, and a differing flag is reported and ignored
     #[arg(long, env = "HANSE_LEASE", value_parser = humantime::parse_duration)]
     pub lease: Option<Duration>,
-    /// How often members send a heartbeat, when this member founds a federation [default: a tenth of the lease, at least 50ms]; at
-    /// most a third of the lease
+    /// Heartbeat interval. Used only when founding a federation [default: a tenth of the lease, at least 50ms]; at most a third of the
+    /// lease
     #[arg(long, env = "HANSE_HEARTBEAT", value_parser = humantime::parse_duration)]
     pub heartbeat: Option<Duration>,
     /// Ignored: the timings of Raft are derived by the operator
@@ -157,14 +157,14 @@ pub struct RunArguments {
     /// Ignored: the timings of Raft are derived by the operator
     #[arg(long, env = "HANSE_ELECTION_MAX", value_parser = humantime::parse_duration)]
     pub election_max: Option<Duration>,
-    /// The image of this operator, for the containers that `failover.fencing: Sidecar` adds to pods
+    /// Image of this operator, used for the sidecar that `failover.fencing: Sidecar` adds to pods
     #[arg(long, env = "HANSE_FENCE_IMAGE", requires = "fence_ask")]
     pub fence_image: Option<String>,
-    /// Where pods of this cluster reach its operators' --admin-listen: HOST:PORT, several with commas
+    /// Comma-separated HOST:PORT addresses at which pods in this cluster reach its operators' --admin-listen
     #[arg(long, env = "HANSE_FENCE_ASK", requires = "fence_image")]
     pub fence_ask: Option<String>,
-    /// Apply namespaced objects by impersonating a service account that is bound to this cluster role in the workload's namespace
-    /// only. Without it the operator applies them with its own rights
+    /// Apply namespaced objects by impersonating a service account that is bound to this cluster role in the workload's namespace only. If
+    /// unset, the operator applies them with its own RBAC permissions
     #[arg(long, env = "HANSE_WORKLOAD_ROLE")]
     pub workload_role: Option<String>,
     /// Namespaces whose workloads may contain cluster-scoped objects without the label hanse.dev/cluster-scoped=allowed; * for all
@@ -173,10 +173,10 @@ pub struct RunArguments {
     /// The CIDRs of this cluster's pods, services and nodes, closed to guests. Without an IPv6 range all of IPv6 is closed
     #[arg(long, env = "HANSE_CLUSTER_NETWORKS", value_delimiter = ',')]
     pub cluster_networks: Vec<Network>,
-    /// The other owners that may host a workload without `placement.owners`, with commas; * for any, empty for own clusters only
+    /// Comma-separated owners that may also host a workload without `placement.owners`; * for any, empty for own clusters only
     #[arg(long, env = "HANSE_DEFAULT_OWNERS", default_value = "*")]
     pub default_owners: String,
-    /// How long all voters must run a newer operator before this member, as the leader, raises the federation's level. After that the
+    /// Time that all voters must run a newer operator before this member, as the leader, raises the federation's level. After that the
     /// upgrade cannot be rolled back.
     #[arg(long, env = "HANSE_RAISE_LEVEL_AFTER", value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
     pub raise_level_after: Duration,
@@ -184,14 +184,14 @@ pub struct RunArguments {
     pub dns: dns::DnsArguments,
     #[command(flatten)]
     pub gateway: gateway::GatewaySettings,
-    /// Receives a JSON event for each failover that touches this owner's workloads
+    /// Webhook URL that receives a JSON event for each failover that affects this owner's workloads
     #[arg(long, env = "HANSE_NOTIFY_URL", hide_env_values = true)]
     pub notify_url: Option<String>,
-    /// How many bytes of memory this operator may use. Voters have all workloads in memory, and refuse more than a majority of them
-    /// has room for [default: 536870912]
+    /// Memory limit of this operator in bytes. Voters keep all workloads in memory, and refuse workloads beyond the capacity of a majority
+    /// of voters [default: 536870912]
     #[arg(long, env = "HANSE_MEMORY_LIMIT")]
     pub memory_limit: Option<u64>,
-    /// The format of log lines; `RUST_LOG` selects what is logged
+    /// Log format; `RUST_LOG` sets the log filter
     #[arg(long, env = "HANSE_LOG_FORMAT", default_value = "text")]
     pub log_format: LogFormat,
 }
@@ -208,21 +208,21 @@ pub enum Entry {
     Resume,
 }
 
-/// Whether this cluster can be full.
+/// The capacity model of this cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 #[value(rename_all = "PascalCase")]
 pub enum CapacityPolicy {
-    /// It can run what its nodes have room for.
+    /// Capacity is limited by the current nodes.
     #[default]
     Measured,
-    /// It is never full: its nodes are added when pods wait for them.
+    /// Capacity is unlimited: nodes are added for pending pods.
     Elastic,
 }
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
     /// One JSON object per line, for log collectors.

@@ -44,7 +44,7 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: The quorum of the federation does not answer this member.
+            summary: This member cannot reach the quorum of the federation.
             description: >-
               {{ "{{ $labels.namespace }}/{{ $labels.pod }}" }} has not reached a quorum for a minute. Workloads here keep
               running, except Single workloads, which the operator stops. Changes to workloads take effect later.
@@ -55,10 +55,10 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: No operator of this cluster has answered for five minutes.
+            summary: No operator of this cluster has responded for five minutes.
             description: >-
               No operator in namespace {{ "{{ $labels.namespace }}" }} has metrics. Workloads here keep running, and nothing new is
-              applied. Other members run this one's share too. Single workloads may run twice, because no operator stops them here.
+              applied. Other members also run this member's replicas. Single workloads may run twice, because no operator stops them here.
             {{- include "hanse.runbook" (list .runbookUrl "operator-down") | nindent 12 }}
         - alert: HanseMemberLost
           expr: hanse_members{lease="lost"} > 0
@@ -86,7 +86,7 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: The leader tells a member something else than most voters signed.
+            summary: The leader's ledger contradicts the checkpoint signed by a majority of voters.
             description: >-
               {{ "{{ $labels.namespace }}/{{ $labels.pod }}" }} is told something else than the federation decided, or of another history.
               Workloads keep running. The condition Verified of the Federation says what differs.
@@ -97,10 +97,10 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: A workload has had too few places to run for five minutes.
+            summary: A workload has had unscheduled replicas for five minutes.
             description: >-
-              {{ "{{ $value }}" }} workload(s) of this member's owner have fewer replicas placed than they ask for.
-              `kubectl hanse status` says for each member why it runs none of them.
+              {{ "{{ $value }}" }} workload(s) of this member's owner have fewer replicas placed than desired.
+              `kubectl hanse status` shows why each member is excluded.
             {{- include "hanse.runbook" (list .runbookUrl "workload-not-placed") | nindent 12 }}
         - alert: HanseDataNotProtected
           expr: hanse_data_protected == 0

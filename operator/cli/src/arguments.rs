@@ -13,7 +13,7 @@ use crate::{
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, \
                           130 interrupted.";
 
-/// See and change a federation of Kubernetes clusters, from any of its members.
+/// Inspect and manage a federation of Kubernetes clusters from any of its members.
 #[derive(Debug, Parser)]
 #[command(
     name = "kubectl-hanse",

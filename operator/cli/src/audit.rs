@@ -18,7 +18,7 @@ use kube::{Client, ResourceExt as _};
 
 use crate::{encryption, failure::Failure, federation, file, output::Streams, prose};
 
-/// Check what most voters signed of the ledger.
+/// Audit the signed checkpoints of the ledger.
 #[derive(Debug, Args)]
 pub(crate) struct Audit {
     #[command(subcommand)]
@@ -30,16 +30,16 @@ enum Action {
     Verify(Verify),
 }
 
-/// Check the signatures of the voters, and that nobody was told something else.
+/// Verify the voters' signatures, and that the ledger does not contradict them.
 ///
-/// Without a file it checks the newest checkpoint that this cluster has. With a backup of the ledger it checks that file, and asks no cluster.
-/// With a checkpoint that you kept it checks that this cluster's ledger does not contradict it. To keep one:
+/// Without a file it checks the newest checkpoint that this cluster has. With a backup of the ledger it checks that file offline.
+/// With a saved checkpoint it checks that this cluster's ledger does not contradict it. To save a checkpoint:
 ///
 ///     kubectl get federation hanse -o jsonpath='{.status.checkpoint.evidence}' > kept.json
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 struct Verify {
-    /// A backup, or a checkpoint that was kept; `-` for standard input.
+    /// A backup or a saved checkpoint; `-` for standard input.
     file: Option<PathBuf>,
     /// File with the private key, if the backup is encrypted.
     #[arg(short, long, value_name = "FILE", requires = "file")]

@@ -22,19 +22,19 @@ use crate::{
     output::Streams,
 };
 
-/// Save the whole ledger into a file that only its owner can read.
+/// Back up the ledger to a file that only its owner can read.
 ///
-/// The operator of this cluster writes it while it runs; it must be a voter. The file has everything that the federation has decided, and
-/// all that its users wrote, Secrets included. So it is encrypted to your key, which `age-keygen -o key.txt` makes. Keep that elsewhere than
-/// the file: without it nobody can read the backup.
+/// This cluster's operator writes the backup while it runs, and must be a voter. The backup contains all decisions of the federation and
+/// all user data, including Secrets, so it is encrypted to your age key (`age-keygen -o key.txt`). Store the key separately: the backup
+/// cannot be read without it.
 #[derive(Debug, Args)]
 pub(crate) struct Backup {
-    /// The file to write, replaced only by one that is complete; `-` for standard output.
+    /// Output file, replaced only by a complete backup; `-` for standard output.
     file: PathBuf,
-    /// Public key (age1…) of who can read it; repeat it for several.
+    /// Public key (age1…) of a recipient; can be repeated.
     #[arg(short, long = "recipient", value_name = "KEY", value_parser = recipient, required_unless_present = "unencrypted")]
     recipients: Vec<Recipient>,
-    /// Let everybody who gets the file read it.
+    /// Do not encrypt the backup. Anyone with the file can read it.
     #[arg(long, conflicts_with = "recipients")]
     unencrypted: bool,
     #[command(flatten)]

@@ -25,26 +25,26 @@ mod delegation;
 mod line;
 mod member;
 
-/// Check a cluster before installing, and the installation afterwards.
+/// Check a cluster before or after installation.
 ///
-/// Before: the version of Kubernetes, the storage class, and your rights. Afterwards: the operator's volume, version and rights, whether
-/// its peer address leads here, whether every voter reaches every other, and whether one owner or provider holds a majority of the
-/// votes. Each warning and failure has a remedy. Only a failure makes the exit code 1.
+/// Before: the Kubernetes version, the storage class and your RBAC permissions. After: the operator's volume, version and permissions,
+/// whether its peer address routes to this cluster, connectivity between all voters, and whether a single owner or provider holds a
+/// majority of the votes. Each warning and failure has a remedy. Only a failure sets the exit code to 1.
 #[derive(Debug, Args)]
 pub(crate) struct Check {
-    /// Run the checks for before an installation, even if Hanse is or was installed here.
+    /// Run the pre-installation checks, even if Hanse is or was installed here.
     #[arg(long)]
     pre: bool,
-    /// The storage class that you will set as `persistence.storageClassName`; else the cluster's default.
+    /// Storage class that you will set as `persistence.storageClassName`. Defaults to the cluster's default class.
     #[arg(long, value_name = "NAME")]
     storage_class: Option<String>,
-    /// The resolver for checking the delegation of DNS zones; else the first in /etc/resolv.conf.
+    /// Resolver for checking the delegation of DNS zones. Defaults to the first in /etc/resolv.conf.
     #[arg(long, value_name = "IP")]
     resolver: Option<IpAddr>,
-    /// How the answer is written.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
-    /// How long to wait for the operator's answer.
+    /// Timeout for the operator's response.
     #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = duration)]
     timeout: Duration,
 }

@@ -22,7 +22,7 @@ For `kubectl-hanse`:
 #[derive(Debug, Args)]
 #[command(after_help = SETUP)]
 pub(crate) struct Completion {
-    /// The program that runs the script.
+    /// The shell or program to generate the script for.
     #[arg(value_enum)]
     shell: Target,
     /// The words so far, from kubectl's hook. The last one is completed.

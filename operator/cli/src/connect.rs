@@ -16,20 +16,20 @@ use crate::{failure::Failure, output::Color};
 /// 30 s.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where to connect, and how the answer looks.
+/// Connection and output options.
 #[derive(Debug, Args)]
 pub(crate) struct Connection {
-    /// Kubeconfig file; else `$KUBECONFIG`, `~/.kube/config`, or the pod's own service account.
+    /// Path to the kubeconfig file. Defaults to `$KUBECONFIG`, `~/.kube/config`, or the pod's service account.
     #[arg(long, global = true, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
-    /// Context of the kubeconfig; else its current one.
+    /// Kubeconfig context to use. Defaults to the current context.
     #[arg(long, global = true)]
     context: Option<String>,
     /// `status`: show only workloads of this namespace. `explain`, `history`, `diff`, `rebalance`, `wrap`: the namespace of the workload. `invite`,
     /// `check`, `revoke`, `drain`, `backup`, `restore`: the operator's namespace, hanse-system unless given. Others: ignored.
     #[arg(short, long, global = true)]
     pub(crate) namespace: Option<String>,
-    /// When to colour the answer; `auto` means on a terminal, unless `NO_COLOR` is set.
+    /// When to colour the output; `auto` means on a terminal, unless `NO_COLOR` is set.
     #[arg(long, global = true, value_enum, default_value_t, value_name = "WHEN")]
     pub(crate) color: Color,
 }

@@ -23,13 +23,13 @@ use crate::{
 /// What is on its way in one direction at most, in bytes. kube's own limit of 1 KiB makes a hundred thousand pieces of a large ledger.
 const BUFFER: usize = 1 << 20;
 
-/// Where the operator runs that has the ledger's volume.
+/// The operator pod that mounts the ledger's volume.
 #[derive(Debug, Args)]
 pub(crate) struct Container {
-    /// Pod of the operator, in its namespace.
+    /// Name of the operator's pod, in the operator's namespace.
     #[arg(long, value_name = "NAME", default_value = "hanse-0")]
     pod: String,
-    /// How long it may take.
+    /// Timeout for the operation.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration)]
     timeout: Duration,
 }

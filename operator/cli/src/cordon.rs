@@ -20,14 +20,14 @@ use crate::{
     prose::clean,
 };
 
-/// Take nothing new in this cluster; what runs there stays.
+/// Mark this cluster as unschedulable; running workloads stay.
 #[derive(Debug, Args)]
 pub(crate) struct Cordon {
     #[command(flatten)]
     own: Own,
 }
 
-/// Take placements in this cluster again. What left a drained member moves back after `failover.failback.after` of its workload.
+/// Mark this cluster as schedulable. Drained workloads move back after their `failover.failback.after`.
 #[derive(Debug, Args)]
 pub(crate) struct Uncordon {
     #[command(flatten)]
@@ -39,7 +39,7 @@ struct Own {
     /// Name of this cluster's member.
     #[arg(value_parser = dns_label)]
     member: String,
-    /// How long to wait for the federation to know it.
+    /// Timeout for the federation to record the change.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
     timeout: Duration,
 }

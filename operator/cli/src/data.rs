@@ -27,7 +27,7 @@ use crate::{
 /// The writes since that copy are missing afterwards. If the lost member returns, it keeps its data until `kubectl hanse resync`.
 #[derive(Debug, Args)]
 pub(crate) struct AcceptLoss {
-    /// The name of the `FederatedWorkload`, in the namespace of --namespace (else that of the context); or NAMESPACE/NAME.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// Do not ask for confirmation.
@@ -40,7 +40,7 @@ pub(crate) struct AcceptLoss {
 /// Use it on a former primary whose data has diverged, after you have saved the writes that you need, or on a follower that cannot catch up.
 #[derive(Debug, Args)]
 pub(crate) struct Resync {
-    /// The name of the `FederatedWorkload`, in the namespace of --namespace (else that of the context); or NAMESPACE/NAME.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
     /// The member with the copy.

@@ -27,33 +27,33 @@ use crate::{
 
 mod overrides;
 
-const EXIT_CODES: &str = "Exit codes: 1 if anything would change or be refused; with --overrides only if it would be refused. The others are \
-                          those of every command: kubectl hanse --help";
+const EXIT_CODES: &str = "Exit codes: 1 if anything would change or be refused; with --overrides only if it would be refused. For the other \
+                          exit codes, see kubectl hanse --help";
 
-/// Show what would change in each member if a workload were applied.
+/// Show the changes in each member if a workload were applied.
 ///
-/// Each member that would run it has its API server apply its part without storing it. So the answer includes what quotas, policies and
-/// existing objects would refuse. Without a file, it shows what somebody else has changed since the workload was applied.
+/// Each member that would host the workload runs a server-side dry run, so the output includes rejections by quotas, policies and existing
+/// objects. Without a file, shows the changes that others made since the workload was applied.
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
 pub(crate) struct Diff {
-    /// The name of the `FederatedWorkload`, in the namespace of --namespace (else that of the context); or NAMESPACE/NAME.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
     #[arg(
         value_name = "WORKLOAD",
         required_unless_present = "filename",
         conflicts_with = "filename"
     )]
     workload: Option<String>,
-    /// A file or folder with `FederatedWorkload`s as they would be applied; `-` for standard input.
+    /// File or directory with the `FederatedWorkload`s to diff; `-` for standard input.
     #[arg(short, long, value_name = "FILE")]
     filename: Vec<PathBuf>,
-    /// Read the subfolders of a folder too.
+    /// Process directories recursively.
     #[arg(short = 'R', long)]
     recursive: bool,
-    /// Show what the overrides of the workload change, and ask no member.
+    /// Show the effect of the workload's overrides, without contacting any member.
     #[arg(long, conflicts_with = "filename")]
     overrides: bool,
-    /// How the answer is written.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
     #[command(flatten)]

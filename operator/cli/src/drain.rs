@@ -23,19 +23,19 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// For the federation to take over that the member is drained, and for one answer.
 const ANSWER: Duration = Duration::from_secs(30);
 
-/// Move what runs in this cluster to other members, and take nothing new.
+/// Cordon this cluster and move its workloads to other members.
 ///
-/// A divided workload leaves once the others are ready with all of it; a single-instance workload stops, and then starts
-/// elsewhere. What no other member may host or has room for stays. The member keeps its vote. To end it: kubectl hanse uncordon.
+/// A divided workload is removed once all its replicas are ready elsewhere; a single-instance workload stops, and then starts elsewhere.
+/// Workloads stay if no other member is eligible or has capacity. The member keeps its vote. To undo: kubectl hanse uncordon.
 #[derive(Debug, Args)]
 pub(crate) struct Drain {
     /// Name of this cluster's member.
     #[arg(value_parser = dns_label)]
     member: String,
-    /// Wait until nothing is left, and show what is. To stop waiting does not stop the drain.
+    /// Wait until the drain completes, and show the remaining workloads. Interrupting the wait does not stop the drain.
     #[arg(long)]
     wait: bool,
-    /// How long to wait.
+    /// Timeout for the drain.
     #[arg(
         long,
         requires = "wait",

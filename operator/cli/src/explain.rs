@@ -16,10 +16,10 @@ use crate::{
     table::{Cell, Mood, Paint, Table},
 };
 
-/// Explain where a workload runs, and what every member says about it.
+/// Explain where a workload runs, and why each member is eligible or excluded.
 ///
-/// The leader of the federation is asked. Members that may host the workload come first in the order in which they would be chosen:
-/// those that it prefers, then those of its owner, then those with fewer workloads. PRICE is that of one replica for an hour.
+/// Queries the leader of the federation. Eligible members are listed first, in scheduling order: preferred members, then members of the
+/// workload's owner, then members with fewer workloads. PRICE is the hourly price of one replica.
 #[derive(Debug, Args)]
 pub(crate) struct Explain {
     #[command(flatten)]

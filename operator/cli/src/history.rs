@@ -14,10 +14,10 @@ use crate::{
     table::{Cell, Mood, Paint, Table},
 };
 
-/// Show where a workload ran, and who moved it why.
+/// Show the scheduling history of a workload, with the reason for each move.
 ///
-/// The last 16 decisions are part of the ledger, so they are the same whoever leads. Each is that of one leader, at the time that its
-/// clock showed.
+/// The last 16 decisions are stored in the ledger, so they survive a change of leader. Each shows the leader that made it and the time on
+/// that leader's clock.
 #[derive(Debug, Args)]
 pub(crate) struct History {
     #[command(flatten)]

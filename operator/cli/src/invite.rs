@@ -30,23 +30,23 @@ use crate::{
 
 const SECRETS: &str = "secrets";
 
-/// Invite one cluster into the federation, and print the invitation.
+/// Create and print an invitation for a cluster to join the federation.
 ///
-/// Standard output has the invitation and nothing else; standard error has the commands that install Hanse with it. The
-/// operator of this cluster is asked by way of a Secret in its namespace, which is deleted again. The invitation can be
-/// used once. Only a member of an owner can invite further members of that owner.
+/// Prints only the invitation to standard output, and the install commands to standard error. The request goes to this cluster's operator
+/// through a temporary Secret in its namespace. The invitation can be used once. Only a member of an owner can invite further members of
+/// that owner.
 #[derive(Debug, Args)]
 pub(crate) struct Invite {
     /// Name of the owner the new cluster belongs to.
     #[arg(long, value_name = "NAME", value_parser = dns_label)]
     owner: String,
-    /// How long the invitation is good for.
+    /// Validity period of the invitation.
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration)]
     expires_after: Duration,
     /// Leave the Secret with the invitation in the cluster.
     #[arg(long)]
     keep_secret: bool,
-    /// How long to wait for the operator.
+    /// Timeout for the operator's response.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
     timeout: Duration,
 }

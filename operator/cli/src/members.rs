@@ -17,7 +17,7 @@ use crate::{
 /// List the members of the federation.
 #[derive(Debug, Args)]
 pub(crate) struct Members {
-    /// How the answer is written.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
 }

@@ -15,13 +15,13 @@ use crate::{
     table::{Cell, Mood, Paint, Table},
 };
 
-/// Show which members were lost, and how long their workloads were without them.
+/// Show lost members and the time their workloads took to recover.
 ///
-/// The last 64 losses are part of the ledger, so they are the same whoever leads. Times are by the clock of the leader of then, and counted
-/// from when it last heard the member.
+/// The last 64 outages are stored in the ledger, so they survive a change of leader. Times are measured on the clock of the leader at the
+/// time, from its last contact with the member.
 #[derive(Debug, Args)]
 pub(crate) struct Outages {
-    /// How the answer is written.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
     #[command(flatten)]

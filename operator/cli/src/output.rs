@@ -21,7 +21,7 @@ pub(crate) enum Color {
     Never,
 }
 
-/// How an answer is written.
+/// The output format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
     #[default]

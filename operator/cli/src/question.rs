@@ -34,26 +34,26 @@ use crate::{
 
 const CONFIG_MAPS: &str = "configmaps";
 
-/// What is asked about one workload.
+/// Arguments of a query about a workload.
 #[derive(Debug, Args)]
 pub(crate) struct About {
-    /// The name of the `FederatedWorkload`, in the namespace of --namespace (else that of the context); or NAMESPACE/NAME.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
     #[arg(value_name = "WORKLOAD")]
     pub(crate) workload: String,
-    /// How the answer is written.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     pub(crate) output: Format,
     #[command(flatten)]
     pub(crate) asking: Asking,
 }
 
-/// How the operator is asked.
+/// Options for querying the operator.
 #[derive(Debug, Args)]
 pub(crate) struct Asking {
     /// The namespace of the operator.
     #[arg(long, value_name = "NAMESPACE", default_value = DEFAULT_NAMESPACE)]
     operator_namespace: String,
-    /// How long to wait for the answer.
+    /// Timeout for the operator's response.
     #[arg(long, value_name = "DURATION", default_value = "45s", value_parser = duration)]
     timeout: Duration,
 }

@@ -19,16 +19,16 @@ use crate::{
     question,
 };
 
-/// Divide a workload anew: members that lack a part of it get one.
+/// Rebalance a workload: move replicas to members that have less than their share.
 ///
-/// It is ready there before others give it up, and moves no faster than its `placement.movesPerHour` says. What may not run twice for a
-/// moment stays where it is: mode Single, a `StatefulSet`, and jobs that run.
+/// New replicas are ready before the old replicas are removed, and `placement.movesPerHour` limits the rate. Workloads that must never run
+/// twice do not move: mode Single, a `StatefulSet`, and running jobs.
 #[derive(Debug, Args)]
 pub(crate) struct Rebalance {
-    /// The name of the `FederatedWorkload`, in the namespace of --namespace (else that of the context); or NAMESPACE/NAME.
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
-    /// For how long it may move.
+    /// Time window in which replicas may move.
     #[arg(long = "for", value_name = "DURATION", default_value = "1h", value_parser = duration)]
     time: Duration,
 }

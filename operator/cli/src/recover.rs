@@ -22,21 +22,21 @@ use crate::{
     parsers::{dns_label, duration},
 };
 
-/// Go on without the voters that are gone for good, when no majority is left.
+/// Recover the federation after a majority of voters is permanently lost.
 ///
-/// First against the cluster whose ledger is to go on, with the name of its own member: the one with the greatest height. Then
-/// against every other cluster that is left, with the same name. Each owner decides for their own clusters.
+/// Run it first against the cluster with the greatest ledger height, with the name of that cluster's member. Then run it against every
+/// other remaining cluster, with the same name. Each owner decides for their own clusters.
 ///
-/// Never use it because of an outage that will end: a voter that comes back brings the quorum back by itself.
+/// Never use it for a temporary outage: the quorum recovers automatically when the voters return.
 #[derive(Debug, Args)]
 pub(crate) struct Recover {
-    /// Name of the member whose ledger goes on.
+    /// Name of the member whose ledger to recover from.
     #[arg(value_parser = dns_label)]
     member: String,
     /// Do not ask for confirmation.
     #[arg(short, long)]
     yes: bool,
-    /// How long to wait until this cluster takes part again.
+    /// Timeout for this cluster to rejoin the federation.
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration)]
     timeout: Duration,
 }

@@ -8,13 +8,13 @@ use kube::Client;
 
 use crate::{container::Container, encryption, failure::Failure, file, output::Streams};
 
-/// Put a backup of the ledger back, when no voter has a replica of it any more.
+/// Restore the ledger from a backup when no voter has a replica left.
 ///
-/// Run it against one cluster that was a member when the backup was made; then `kubectl hanse recover` goes on with it there and in every
-/// other cluster. An operator that has a replica refuses it: every replica is newer than any backup.
+/// Run it against one cluster that was a member at the time of the backup, then run `kubectl hanse recover` there and in every other
+/// cluster. An operator that has a replica refuses the restore, because every replica is newer than any backup.
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// The backup; `-` for standard input.
+    /// The backup file; `-` for standard input.
     file: PathBuf,
     /// File with the private key, if the backup is encrypted.
     #[arg(short, long, value_name = "FILE")]

@@ -24,11 +24,10 @@ use crate::{
     prose::{clean, count},
 };
 
-/// Revoke a member for good: its name and its key cannot be used again.
+/// Revoke a member permanently: its name and key cannot be reused.
 ///
-/// A member can be revoked by a member of the same owner and by the member that invited it. A voter of another owner
-/// takes `kubectl hanse expel`, unless this owner has most voters. Its share of the workloads
-/// is moved to other members.
+/// A member can be revoked by a member of the same owner or by the member that invited it. Revoking another owner's voter requires `kubectl
+/// hanse expel`, unless this owner has a majority of the voters. The member's replicas move to other members.
 #[derive(Debug, Args)]
 pub(crate) struct Revoke {
     /// Name of the member.
@@ -37,7 +36,7 @@ pub(crate) struct Revoke {
     /// Do not ask for confirmation.
     #[arg(short, long)]
     yes: bool,
-    /// How long to wait for the federation to agree.
+    /// Timeout for the federation to accept the revocation.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
     timeout: Duration,
 }

@@ -14,12 +14,12 @@ use crate::{
     parsers::duration,
 };
 
-/// Replace the key of this cluster's member.
+/// Rotate the key of this cluster's member.
 ///
-/// The member keeps its name, its lease and its vote, and no pod restarts. The old key then commands nothing.
+/// The member keeps its name, lease and vote, and no pod restarts. The old key is no longer authorized.
 #[derive(Debug, Args)]
 pub(crate) struct RotateKey {
-    /// How long to wait for the federation to accept the new key.
+    /// Timeout for the federation to accept the new key.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
     timeout: Duration,
 }

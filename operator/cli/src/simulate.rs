@@ -20,34 +20,33 @@ use crate::{
     table::{Cell, Mood, Paint, Table},
 };
 
-const EXIT_CODES: &str = "Exit codes: 1 if a workload would not run as it should, or nothing could be decided any more. The others are \
-                          those of every command: kubectl hanse --help";
+const EXIT_CODES: &str = "Exit codes: 1 if a workload would not run as specified, or the quorum would be lost. For the other \
+                          exit codes, see kubectl hanse --help";
 
 /// Of the lines under a workload.
 const WIDTH: usize = 100;
 
-/// Try what would happen, without changing anything.
+/// Simulate a failure or a change, without modifying anything.
 ///
-/// The leader of the federation plans a copy of what holds now. Shown are the workloads of this cluster's owner that would run elsewhere,
-/// stop, or survive or cost something else than before. PRICE is that of an hour, where all its hosts say what they cost.
+/// The leader runs the scheduler on a copy of the current state. The output lists the workloads of this cluster's owner that would move,
+/// stop, or change in survivability or price. PRICE is hourly, and shown only if all hosts of the workload have prices.
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES, group = ArgGroup::new("what").args(["lose", "add", "change"]).required(true).multiple(true))]
 pub(crate) struct Simulate {
-    /// What is lost: `member`, `region`, `provider` or `owner`, and one or more names, all at once. For example
+    /// Failure domains to lose at the same time: `member`, `region`, `provider` or `owner`, with one or more names. For example
     /// `owner=acme` or `member=bergen,riga`.
     #[arg(long, value_name = "KIND=NAME[,NAME]", value_parser = loss)]
     lose: Vec<Losses>,
-    /// A file with a `Member` that is admitted, and the `HostingPolicy` that it has. It belongs to `status.owner`, or else to the
-    /// owner of this cluster.
+    /// File with a `Member` to add, and its `HostingPolicy`. Its owner is `status.owner`, or else the owner of this cluster.
     #[arg(long, value_name = "FILE")]
     add: Vec<PathBuf>,
-    /// A file with `FederatedWorkload`s that are applied.
+    /// File with `FederatedWorkload`s to apply in the simulation.
     #[arg(long, value_name = "FILE")]
     change: Vec<PathBuf>,
-    /// Read the subfolders of a folder too.
+    /// Process directories recursively.
     #[arg(short = 'R', long)]
     recursive: bool,
-    /// How the answer is written.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
     #[command(flatten)]

@@ -26,24 +26,24 @@ use report::Report;
 use wait::Wait;
 
 const EXIT_CODES: &str = "Exit codes: 1 if the answer is FAILING, 124 if --wait timed out; the \
-                          last answer is printed all the same. The others are those of every command: \
+                          last status is still printed. For the other exit codes, see \
                           kubectl hanse --help";
 
-/// Show whether the federation is safe, and why: its quorum, its members and every workload on one screen.
+/// Show the health of the federation: its quorum, members and workloads.
 ///
-/// The answer begins with SAFE, AT RISK (everything runs, but one more loss would stop some of it) or FAILING (something
-/// does not run, or nothing can be decided), with the reasons under it.
+/// The output begins with SAFE, AT RISK (all workloads run, but one more loss would stop some) or FAILING (a workload does not run, or no
+/// decisions can be made), followed by the reasons.
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
 pub(crate) struct Status {
-    /// How the answer is written.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
     /// Wait until nothing is FAILING and every workload shown has all its replicas ready. A finding that is
     /// AT RISK does not prolong the wait.
     #[arg(long)]
     wait: bool,
-    /// How long to wait.
+    /// Timeout for the wait.
     #[arg(
         long,
         requires = "wait",

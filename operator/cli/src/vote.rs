@@ -21,7 +21,7 @@ use crate::{
 
 /// Vote to let a new owner vote and host Secrets.
 ///
-/// It takes a majority of the owners that have a voter. An invitation counts as the vote of its sponsor.
+/// Requires a majority of the owners that have a voter. An invitation counts as the vote of its sponsor.
 #[derive(Debug, Args)]
 pub(crate) struct Endorse {
     #[command(flatten)]
@@ -30,7 +30,7 @@ pub(crate) struct Endorse {
 
 /// Vote to revoke all members of an owner.
 ///
-/// It takes a majority of the owners that have a voter, and works while that owner leads.
+/// Requires a majority of the owners that have a voter. Works even while that owner's member is the leader.
 #[derive(Debug, Args)]
 pub(crate) struct Expel {
     #[command(flatten)]
@@ -64,11 +64,11 @@ struct Vote {
     #[arg(value_parser = dns_label)]
     owner: String,
 
-    /// Take this owner's vote back.
+    /// Withdraw this owner's vote.
     #[arg(long)]
     withdraw: bool,
 
-    /// How long to wait for the ledger to count the vote.
+    /// Timeout for the ledger to record the vote.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
     timeout: Duration,
 }

@@ -47,22 +47,22 @@ const CLUSTER_SCOPED: [&str; 11] = [
     "ValidatingWebhookConfiguration",
 ];
 
-/// Make a `FederatedWorkload` of plain manifests.
+/// Generate a `FederatedWorkload` from plain manifests.
 ///
-/// Reads what kustomize, `helm template` or `kubectl get -o yaml` writes, and writes a workload for `kubectl apply`. What was left out or
-/// rewritten on the way is said on standard error. No cluster is asked. A chart that is too large for one workload, or has objects
-/// in several namespaces, becomes several workloads that run and are deleted together.
+/// Reads the output of kustomize, `helm template` or `kubectl get -o yaml`, and prints a workload for `kubectl apply`. Omissions and
+/// rewrites are reported on standard error. No cluster is contacted. A chart that is too large for one workload, or spans several
+/// namespaces, becomes several workloads that run and are deleted together.
 #[derive(Debug, Args)]
 pub(crate) struct Wrap {
     /// The name of the workload.
     name: String,
-    /// A file or folder with objects; `-` for standard input. Several are put together in this order.
+    /// File or directory with manifests; `-` for standard input. Can be repeated; inputs are concatenated in order.
     #[arg(short, long, value_name = "FILE", default_value = "-")]
     filename: Vec<PathBuf>,
     /// How replicas are spread over members: Divided among them, Duplicated in each, or a Single copy in one at a time.
     #[arg(long, default_value = "Divided", value_parser = mode)]
     mode: Mode,
-    /// Read the subfolders of a folder too.
+    /// Process directories recursively.
     #[arg(short = 'R', long)]
     recursive: bool,
     /// A service mesh connects the members, so replicas need not run beside the Services that they use.

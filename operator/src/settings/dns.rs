@@ -16,7 +16,7 @@ pub const MAX_NAME_SERVERS: usize = 13;
 /// The flags as they were given.
 #[derive(Debug, Clone, Args)]
 pub struct DnsArguments {
-    /// DNS zones to answer for, with commas: ZONE for the workloads of this owner, or ZONE=OWNER
+    /// Comma-separated DNS zones to serve: ZONE for the workloads of this owner, or ZONE=OWNER
     #[arg(long = "dns-zones", env = "HANSE_DNS_ZONES", value_delimiter = ',')]
     zones: Vec<String>,
     /// Zones whose records are written into objects for external-dns instead, in the same form
@@ -26,7 +26,7 @@ pub struct DnsArguments {
         value_delimiter = ','
     )]
     external_zones: Vec<String>,
-    /// The address of the name server, for UDP and TCP
+    /// Listen address of the name server, for UDP and TCP
     #[arg(
         long = "dns-listen",
         env = "HANSE_DNS_LISTEN",
@@ -40,14 +40,14 @@ pub struct DnsArguments {
         value_delimiter = ','
     )]
     name_servers: Vec<String>,
-    /// UDP answers a second for one /24 or /56 network; 0 for no limit
+    /// Maximum UDP responses per second per /24 or /56 network; 0 for no limit
     #[arg(
         long = "dns-rate-limit",
         env = "HANSE_DNS_RATE_LIMIT",
         default_value_t = 1_000
     )]
     rate_limit: u32,
-    /// Private CIDRs that the probes of workloads may call
+    /// Private CIDRs that workload probes may connect to
     #[arg(
         long = "dns-probe-networks",
         env = "HANSE_DNS_PROBE_NETWORKS",

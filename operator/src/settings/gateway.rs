@@ -31,7 +31,7 @@ pub struct GatewayArguments {
     /// The namespace of the operator
     #[arg(long, env = "HANSE_NAMESPACE", default_value = "hanse-system")]
     pub namespace: String,
-    /// The kubeconfig for this cluster's API server; without it, the pod's service account or the default kubeconfig
+    /// Path to the kubeconfig for this cluster. Defaults to the pod's service account or the default kubeconfig
     #[arg(long, env = "HANSE_KUBECONFIG")]
     pub kubeconfig: Option<PathBuf>,
     /// The IP address to listen on
@@ -43,10 +43,10 @@ pub struct GatewayArguments {
     /// The port for /healthz, /readyz and /metrics
     #[arg(long, default_value_t = 7444)]
     pub admin_port: u16,
-    /// How long open connections may go on after SIGTERM
+    /// Grace period for open connections after SIGTERM
     #[arg(long, env = "HANSE_GATEWAY_DRAIN", default_value = "25s", value_parser = humantime::parse_duration)]
     pub drain: Duration,
-    /// The format of log lines; `RUST_LOG` selects what is logged
+    /// Log format; `RUST_LOG` sets the log filter
     #[arg(long, env = "HANSE_LOG_FORMAT", default_value = "text")]
     pub log_format: LogFormat,
 }
