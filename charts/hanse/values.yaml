@@ -68,7 +68,7 @@ timings:
   # Defaults to a lease of 5s and a heartbeat of 500ms.
   lease: null
   heartbeat: null
-  # Ignored with a warning: the timings of Raft are derived by the operator.
+  # Ignored with a warning: the operator derives the Raft timings.
   raftHeartbeat: null
   electionMin: null
   electionMax: null

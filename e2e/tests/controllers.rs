@@ -246,7 +246,7 @@ async fn what_another_controller_changes_again_and_again_is_named(fleet: &Fleet)
     let forced = format!("{workload}  conflicts: Force\n");
     fleet.apply_yaml(HOME, &forced).await?;
     fleet.await_ready(HOME, "contested", "evicted").await?;
-    let words = "ClusterRole 'contested' is changed by 'other-controller' again and again";
+    let words = "ClusterRole 'contested' is repeatedly changed by 'other-controller'";
     let relabel = [
         "label",
         "clusterrole",

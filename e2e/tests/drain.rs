@@ -143,7 +143,7 @@ async fn what_nobody_else_may_host_stays_and_is_named(fleet: &Fleet) -> Result<(
     ensure!(shares.get("bergen") == Some(&1), "it runs as {shares:?}");
     let message = "{.status.placements[0].message}";
     fleet
-        .await_field("lubeck", &HERE, message, "its owner drains this member")
+        .await_field("lubeck", &HERE, message, "the member is being drained")
         .await?;
     Ok(())
 }

@@ -157,7 +157,7 @@ async fn a_guest_takes_nothing_over(fleet: &Fleet) -> Result<()> {
         .apply_yaml(HOME, &format!("{greedy}  adopt: Always\n"))
         .await?;
     let refused = "riga: ConfigMap 'taken': an object of this name exists already and was not made for this workload; choose another \
-                   name, because a guest takes nothing over";
+                   name, because a guest cannot adopt objects";
     fleet
         .await_words(HOME, "greedy", WEB.namespace, refused)
         .await?;

@@ -142,14 +142,14 @@ impl Authors {
         let is_attached = self.uplink.standing().borrow().attached;
         let answer = is_attached.then(|| self.uplink.ask(question))?.await;
         let Ok(Answer::Vouched { vouchers }) = answer else {
-            warn!(%author, %leader, "no answer to who vouches for the author of a workload");
+            warn!(%author, %leader, "no response to the request for a workload author's vouchers");
             return None;
         };
         let mut accepted = Ok(());
         let federation = &slice.federation.id;
         self.note(|it| accepted = it.owners.accept(federation, owner, &vouchers))?;
         if let Err(error) = accepted {
-            warn!(%author, %leader, %error, "the vouchers for the author of a workload prove nothing");
+            warn!(%author, %leader, %error, "the vouchers for a workload's author failed verification");
         }
         Some(is_known())
     }
@@ -158,7 +158,7 @@ impl Authors {
     fn note(&self, change: impl FnOnce(&mut Membership)) -> Option<()> {
         let noted = self.membership.change(change);
         if let Err(error) = &noted {
-            warn!(%error, "cannot store who speaks for an owner");
+            warn!(%error, "cannot store the verified authors of an owner");
         }
         noted.ok()
     }

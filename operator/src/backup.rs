@@ -65,7 +65,7 @@ pub async fn serve(data_dir: &Path, ledger: watch::Receiver<Option<Ledger>>) {
     });
     let listener = match listening {
         Ok(listener) => listener,
-        Err(error) => return warn!(%error, "backups cannot be made while this operator runs"),
+        Err(error) => return warn!(%error, "online backups are unavailable"),
     };
     loop {
         let stream = match listener.accept().await {
@@ -78,10 +78,10 @@ pub async fn serve(data_dir: &Path, ledger: watch::Receiver<Option<Ledger>>) {
         };
         let open = ledger.borrow().clone();
         match timeout(READ_WITHIN, answer(stream, open)).await {
-            Ok(Ok(Some(bytes))) => info!(bytes, "gave a backup of the ledger"),
+            Ok(Ok(Some(bytes))) => info!(bytes, "served a ledger backup"),
             Ok(Ok(None)) => {}
-            Ok(Err(error)) => warn!(%error, "a backup of the ledger was not read to its end"),
-            Err(_) => warn!("a backup of the ledger was not read in time"),
+            Ok(Err(error)) => warn!(%error, "ledger backup was not read completely"),
+            Err(_) => warn!("timed out sending a ledger backup"),
         }
     }
 }

@@ -227,7 +227,7 @@ async fn ask_all(
         match ask(peers, voter, signed).await {
             Ok(response) => return accepted(&response, invitation).map(Some),
             Err(error) => {
-                warn!(address = voter.address, %error, "this voter could not decide; trying the next");
+                warn!(address = voter.address, %error, "voter could not decide the join request; trying the next voter");
                 readiness.send_replace(Readiness::waiting_for(format!(
                     "a voter to admit this member; {} failed: {error:#}",
                     voter.address
@@ -342,7 +342,7 @@ pub async fn remember(
         if let Err(error) = &written
             && !failed
         {
-            warn!(%error, "cannot store the voters of today; those stored before are asked after a restart");
+            warn!(%error, "cannot store the current voters; a restart uses the previous list");
         }
         failed = written.is_err();
         if let Some(shared) = shared {

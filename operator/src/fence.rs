@@ -255,12 +255,12 @@ impl Signals {
             Ok(()) => info!(
                 process = id,
                 ?signal,
-                "this pod may not run: ending a process"
+                "pod is fenced: terminating a process"
             ),
             // It has ended by itself meanwhile.
             Err(Errno::SRCH) => {}
             Err(error) => {
-                warn!(process = id, ?signal, %error, "this pod may not run, and this fence cannot end a process; trying again");
+                warn!(process = id, ?signal, %error, "pod is fenced, but a process cannot be terminated; retrying");
             }
         }
     }

@@ -107,7 +107,7 @@ async fn run(arguments: RunArguments) -> anyhow::Result<()> {
     for flag in arguments.ignored_flags() {
         warn!(
             flag,
-            "this flag is ignored: the timings of Raft are derived now; remove it"
+            "this flag is ignored: the operator derives the Raft timings; remove it"
         );
     }
     // kube and tonic both use rustls. Installing the provider here keeps either from selecting one.

@@ -126,7 +126,7 @@ impl Operator {
         })
         .await;
         if ended.is_err() {
-            warn!("some tasks did not end in time and were dropped");
+            warn!("some tasks timed out at shutdown and were dropped");
         }
     }
 }

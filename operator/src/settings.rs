@@ -148,13 +148,13 @@ pub struct RunArguments {
     /// lease
     #[arg(long, env = "HANSE_HEARTBEAT", value_parser = humantime::parse_duration)]
     pub heartbeat: Option<Duration>,
-    /// Ignored: the timings of Raft are derived by the operator
+    /// Ignored: the operator derives the Raft timings
     #[arg(long, env = "HANSE_RAFT_HEARTBEAT", value_parser = humantime::parse_duration)]
     pub raft_heartbeat: Option<Duration>,
-    /// Ignored: the timings of Raft are derived by the operator
+    /// Ignored: the operator derives the Raft timings
     #[arg(long, env = "HANSE_ELECTION_MIN", value_parser = humantime::parse_duration)]
     pub election_min: Option<Duration>,
-    /// Ignored: the timings of Raft are derived by the operator
+    /// Ignored: the operator derives the Raft timings
     #[arg(long, env = "HANSE_ELECTION_MAX", value_parser = humantime::parse_duration)]
     pub election_max: Option<Duration>,
     /// Image of this operator, used for the sidecar that `failover.fencing: Sidecar` adds to pods

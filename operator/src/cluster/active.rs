@@ -105,7 +105,7 @@ impl Elector {
                 return;
             };
             if let Some(error) = failures.first(&turn) {
-                warn!(%error, lease = self.shared.name, "cannot tell which operator of this member is active");
+                warn!(%error, lease = self.shared.name, "cannot determine the active operator of this member");
             }
             match turn {
                 Ok(Step::Take) => {
@@ -189,7 +189,7 @@ impl Elector {
             info!(
                 ?role,
                 operator = self.shared.operator,
-                "this operator's part in its member changed"
+                "operator role changed"
             );
         }
     }

@@ -10,7 +10,7 @@ use super::agenda::backoff;
 pub(crate) async fn restarting<F: Future<Output = ()>>(task: impl Fn() -> F) {
     let mut failures = 0;
     while AssertUnwindSafe(task()).catch_unwind().await.is_err() {
-        tracing::error!("a task panicked, starting it again");
+        tracing::error!("task panicked, restarting it");
         tokio::time::sleep(backoff(failures)).await;
         failures += 1;
     }

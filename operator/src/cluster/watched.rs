@@ -241,7 +241,7 @@ where
         let mut failures = Failures::default();
         while let Some(event) = stop.run_until_cancelled(events.next()).await.flatten() {
             if let Some(error) = failures.first(&event) {
-                tracing::warn!(%kind, %error, "failed to watch; retrying, the last known objects stay");
+                tracing::warn!(%kind, %error, "watch failed; retrying with the cached objects");
             }
             if let Ok(event) = event {
                 self.take_in(event, &mut listing);

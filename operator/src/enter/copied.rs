@@ -33,7 +33,7 @@ pub(super) async fn claim(
     let namespace = found.ok().and_then(Result::ok).flatten();
     let Some(uid) = namespace.and_then(|it| it.metadata.uid) else {
         warn!(
-            "cannot read the uid of the namespace {CLUSTER}: whether this member is used in its own cluster is looked at again at the next start"
+            "cannot read the UID of namespace {CLUSTER}; the cluster identity check is retried at the next start"
         );
         return Ok(());
     };

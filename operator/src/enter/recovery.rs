@@ -117,7 +117,7 @@ pub async fn recover(
             continue;
         };
         if let Err(error) = course.carry_out(&federations, &membership).await {
-            error!(%error, "cannot do what this cluster's owner has decided; trying again");
+            error!(%error, "recovery failed, retrying");
             tidied = None;
         }
     }
@@ -202,7 +202,7 @@ impl Course {
             }
             Self::Follow(_) | Self::GoOnAlone(_) | Self::Stay => warn!(
                 course = ?self,
-                "this cluster's owner has decided how to go on without the voters that are missing"
+                "this cluster's owner requested recovery without the missing voters"
             ),
         }
         membership.change(|it| self.note(it))?;

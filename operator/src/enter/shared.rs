@@ -95,10 +95,7 @@ impl SharedIdentity {
                     let own = Membership::read(directory)?.zip(IdentityCopy::of_key(directory)?);
                     if let Some((membership, key)) = own.filter(|_| began.elapsed() >= GO_ON_AFTER)
                     {
-                        warn!(
-                            waits_for = why,
-                            "going on with what the volume of this member has"
-                        );
+                        warn!(waits_for = why, "using the data on this member's volume");
                         *self.known.lock() = Some(key.with(&membership)?);
                         return Ok(());
                     }

@@ -232,7 +232,7 @@ impl Target {
             match timeout(NEXT_HOST_AFTER, calls.next()).await {
                 Ok(Some((host, Ok(tunnel)))) => return Some((host.clone(), Box::new(tunnel))),
                 Ok(Some((host, Err(error)))) => {
-                    debug!(%host, %error, "a gateway did not take a connection");
+                    debug!(%host, %error, "connection to a gateway failed");
                 }
                 Ok(None) => return None,
                 Err(_) => {}

@@ -248,8 +248,8 @@ fn events<K: kube::Resource<DynamicType = ()>>(
                     tracing::warn!(
                         %error,
                         kind = %K::kind(&()),
-                        "cannot measure how much this cluster can still run, trying again; until then its last report counts. \
-                         The operator needs list and watch on resourcequotas and, unless it has --capacity=Elastic, on nodes and pods"
+                        "cannot measure free capacity, retrying; the last report still applies. The operator needs list and watch \
+                         on resourcequotas and, unless it has --capacity=Elastic, on nodes and pods"
                     );
                 }
                 None

@@ -36,7 +36,7 @@ pub(super) async fn answer(client: &Client, peers: &Peers, slice: &Slice) -> Ans
     match gather(client, peers, slice).await {
         Ok(checkup) => Answer::Checked { checkup },
         Err(error) => Answer::Refused {
-            reason: format!("the operator cannot review its rights: {error}"),
+            reason: format!("the operator cannot review its RBAC permissions: {error}"),
         },
     }
 }

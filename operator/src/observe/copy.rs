@@ -125,7 +125,7 @@ impl Round<'_> {
              kept; look at it and edit again",
             owned.generation, owned.home
         );
-        tracing::info!(workload = %self.key, %base, winner = %owned.home, "an edit came too late");
+        tracing::info!(workload = %self.key, %base, winner = %owned.home, "edit conflicts with a newer generation");
         let event = Event {
             type_: EventType::Warning,
             reason: "EditConflict".into(),
@@ -151,10 +151,10 @@ impl Round<'_> {
                 "NamespaceDeleted",
                 format!("namespace '{}'", self.key.namespace),
             ),
-            Eviction::Definition => ("DefinitionDeleted", "the definition of its kind".to_owned()),
+            Eviction::Definition => ("DefinitionDeleted", "the CRD of its kind".to_owned()),
         };
         let note = format!(
-            "{what} was deleted in this cluster; the workload was not deleted, so what went with it is back"
+            "{what} was deleted in this cluster; the workload was not deleted, so the deleted objects were recreated"
         );
         Event {
             type_: EventType::Warning,
@@ -174,7 +174,7 @@ impl Round<'_> {
             type_: EventType::Normal,
             reason: "DeletedElsewhere".into(),
             note: Some(format!(
-                "the workload was deleted in another cluster, and so this copy is; to make a new one of it, apply it without its annotation '{}'",
+                "the workload was deleted in another cluster, so this copy is deleted too; to recreate it, apply it without its annotation '{}'",
                 names::SYNCED_ANNOTATION
             )),
             action: "Delete".into(),

@@ -99,7 +99,7 @@ impl Definitions {
             .is_err()
         {
             tracing::warn!(
-                "cannot read the definitions of this cluster yet: until then no new custom object is scaled by the federation"
+                "cannot read this cluster's CRDs yet; new custom resources are not scaled until then"
             );
         }
         self.look();

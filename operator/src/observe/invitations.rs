@@ -95,7 +95,7 @@ async fn round(
     match write(cluster, secrets, &secret, &answer).await {
         Ok(()) => Next::Done,
         Err(error) => {
-            tracing::warn!(request = secret.name_any(), %error, "cannot answer the request for an invitation, trying again");
+            tracing::warn!(request = secret.name_any(), %error, "cannot answer an invitation request, retrying");
             Next::Retry
         }
     }

@@ -71,7 +71,7 @@ async fn publish(client: &Client, uplink: &Uplink, mut definitions: watch::Recei
             }
             Err(error) => {
                 if failures == 0 {
-                    tracing::warn!(%error, "cannot tell which kinds this cluster serves, trying again");
+                    tracing::warn!(%error, "API discovery failed, retrying");
                 }
                 failures += 1;
                 backoff(failures)

@@ -76,7 +76,7 @@ impl Own<'_> {
             match self.round(&mut last).await {
                 Ok(()) => failures = 0,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot create this member's own row, trying again");
+                    tracing::warn!(%error, "cannot create this cluster's Member object, retrying");
                     sleep(backoff(failures)).await;
                     failures += 1;
                     continue;
@@ -170,7 +170,7 @@ impl Own<'_> {
                 })
             }
             Err(gone) => {
-                tracing::debug!(%gone, "not described");
+                tracing::debug!(%gone, "member description not published");
                 return;
             }
         };

@@ -98,7 +98,7 @@ async fn round(
     match write(cluster, maps, &map, &answer).await {
         Ok(()) => Next::Done,
         Err(error) => {
-            tracing::warn!(question = map.name_any(), %error, "cannot answer a question, trying again");
+            tracing::warn!(question = map.name_any(), %error, "cannot answer a CLI query, retrying");
             Next::Retry
         }
     }
@@ -212,8 +212,8 @@ async fn answer(
 
 /// The question in the ledger's types.
 fn read(text: &str, member: &MemberName, known: &Known<'_>) -> Result<Unsealed, String> {
-    let question = serde_json::from_str(text)
-        .map_err(|error| format!("the question is not readable: {error}"))?;
+    let question =
+        serde_json::from_str(text).map_err(|error| format!("cannot parse the query: {error}"))?;
     let own = known.slice.members.get(member);
     let owner = own.map(|row| row.owner.clone());
     let owner = owner.ok_or("this cluster is not a member of the federation any more")?;
@@ -272,7 +272,7 @@ fn applied(owner: &OwnerName, objects: &[Value], known: &Known<'_>) -> Result<Ve
             }
             kind => {
                 return Err(format!(
-                    "'{}' is of no kind that can be tried: Member, HostingPolicy or FederatedWorkload",
+                    "'{}' has a kind that cannot be simulated: use Member, HostingPolicy or FederatedWorkload",
                     kind.unwrap_or_default()
                 ));
             }
@@ -286,7 +286,7 @@ fn applied(owner: &OwnerName, objects: &[Value], known: &Known<'_>) -> Result<Ve
         }
     }
     if members == 0 && !grants.is_empty() {
-        return Err("a HostingPolicy is tried with the Member that has it".to_owned());
+        return Err("simulating a HostingPolicy requires its Member".to_owned());
     }
     Ok(changes)
 }
@@ -327,7 +327,7 @@ fn parsed<T: DeserializeOwned>(object: &Value) -> Result<T, String> {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     T::deserialize(object).map_err(|error| {
         format!(
-            "{} '{name}' is not readable: {error}",
+            "cannot parse {} '{name}': {error}",
             object["kind"].as_str().unwrap_or_default()
         )
     })
@@ -342,7 +342,7 @@ async fn write(
     let mut text = serde_json::to_string(answer).unwrap_or_default();
     if text.len() > MAX_ANSWER_BYTES {
         let reason = format!(
-            "the answer has {} bytes, and at most {MAX_ANSWER_BYTES} fit into a ConfigMap: ask about less at once",
+            "the response has {} bytes, and at most {MAX_ANSWER_BYTES} fit into a ConfigMap: narrow the query",
             text.len()
         );
         text = serde_json::to_string(&Answer::Refused { reason }).unwrap_or_default();
@@ -419,7 +419,7 @@ mod tests {
         );
         assert_eq!(
             simulate(&[&policy]),
-            Err("a HostingPolicy is tried with the Member that has it".to_owned())
+            Err("simulating a HostingPolicy requires its Member".to_owned())
         );
     }
 
@@ -430,13 +430,13 @@ mod tests {
         assert_eq!(
             asked(&question),
             Err(
-                "'Pod' is of no kind that can be tried: Member, HostingPolicy or FederatedWorkload"
+                "'Pod' has a kind that cannot be simulated: use Member, HostingPolicy or FederatedWorkload"
                     .to_owned()
             )
         );
         let broken = asked(&json!({"sing": {}})).unwrap_err();
         assert!(
-            broken.starts_with("the question is not readable: unknown variant `sing`"),
+            broken.starts_with("cannot parse the query: unknown variant `sing`"),
             "{broken}"
         );
     }

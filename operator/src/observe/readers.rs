@@ -85,7 +85,7 @@ pub(super) async fn keep(
                     }),
                 ),
                 Err(SealError::Refused(why)) => {
-                    warn!(workload = %key, why, "cannot share the key of its Secrets");
+                    warn!(workload = %key, why, "cannot share the key of a workload's Secrets");
                     pause = Some(AFTER_REFUSAL);
                     break;
                 }

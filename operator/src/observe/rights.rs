@@ -59,7 +59,7 @@ pub(super) async fn run(client: &Client, uplink: &Uplink, crds: watch::Receiver<
         let crd_revision = *crds.borrow();
         let result = publish(client, uplink, crd_revision, &mut published).await;
         if let Some(error) = failures.first(&result) {
-            warn!(%error, "cannot review the RBAC rights of this operator, trying again");
+            warn!(%error, "cannot review this operator's RBAC permissions, retrying");
         }
         sleep(REVIEW_EVERY).await;
     }

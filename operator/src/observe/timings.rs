@@ -135,7 +135,7 @@ impl Round<'_> {
                 // The status of this object changes with every entry of the ledger.
                 Err(CallError::Conflict) => {}
                 Err(error) => {
-                    tracing::debug!(%error, "cannot remove the request for new timings, trying again");
+                    tracing::debug!(%error, "cannot remove the request for new timings, retrying");
                     return Next::Retry;
                 }
             }

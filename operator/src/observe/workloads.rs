@@ -199,7 +199,7 @@ impl Observer<'_> {
                 Ok(Step::Finished(next)) => return next,
                 Err(RoundError::Propose(UplinkGone)) => return Next::Done,
                 Err(RoundError::Write(error)) => {
-                    tracing::debug!(workload = %key, %error, "cannot write the workload, trying again");
+                    tracing::debug!(workload = %key, %error, "cannot write the workload, retrying");
                     return Next::Retry;
                 }
             }
@@ -230,7 +230,7 @@ impl Observer<'_> {
             };
         let leader = &slice.federation.leader;
         if !is_genuine && self.doubted.lock().insert(leader.clone()) {
-            tracing::warn!(workload = %key, %leader, "not taking over what the leader says of a workload: it is not signed by the owner, or a newer operator is needed to read it");
+            tracing::warn!(workload = %key, %leader, "ignoring a workload from the leader: it is not signed by its owner, or requires a newer operator");
         }
         is_genuine
     }

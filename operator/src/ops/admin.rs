@@ -178,7 +178,7 @@ impl axum::serve::Listener for Bounded {
                     return (seated, from);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "failed to accept a connection to the admin endpoint; trying again");
+                    tracing::warn!(%error, "failed to accept a connection to the admin endpoint; retrying");
                     sleep(ACCEPT_RETRY).await;
                 }
             }

@@ -120,7 +120,7 @@ async fn look(cluster: &Cluster, uplink: &Uplink, calls: &Queue<Failover>, event
             if let Some(more) = told.len().checked_sub(MOST).filter(|more| *more > 0) {
                 warn!(
                     more,
-                    "too much happened at once for an Event about each workload"
+                    "too many changes at once to publish an Event per workload"
                 );
             }
             told.into_iter().take(MOST).for_each(|it| events.push(it));
@@ -152,7 +152,7 @@ impl<T> Queue<T> {
             waiting.pop_front();
             warn!(
                 what = self.what,
-                "too many wait to be sent; dropped the oldest"
+                "notification queue is full; dropped the oldest entry"
             );
         }
         waiting.push_back(item);

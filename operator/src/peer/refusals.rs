@@ -60,7 +60,7 @@ impl Refusals {
         self.total.with_label_values(&[code]).inc();
         if self.is_to_be_logged(caller) {
             let (key, reason) = (caller.short(), status.message());
-            warn!(%key, method, code, reason, "refused a call; further ones of this caller are not logged for a minute");
+            warn!(%key, method, code, reason, "refused a call; suppressing this log line for the caller for a minute");
         }
     }
 

@@ -283,16 +283,16 @@ impl Round<'_> {
         let message = match found.map(|found| workload_of(&found.metadata)) {
             None => return CallError::Conflict,
             Some(_) if is_standard(&id.kind, &id.name) => {
-                "Kubernetes makes an object of this name in every namespace; choose another name"
+                "Kubernetes creates an object of this name in every namespace; choose another name"
                     .to_owned()
             }
             Some(Some(other)) if other != *self.key() => {
                 format!(
-                    "workload '{other}' has an object of this name here; take it out of one of them"
+                    "workload '{other}' has an object of this name here; remove it from one of the workloads"
                 )
             }
             Some(_) if self.verified.is_guest() => {
-                format!("{taken}; choose another name, because a guest takes nothing over")
+                format!("{taken}; choose another name, because a guest cannot adopt objects")
             }
             Some(_) if found.is_some_and(|found| !self.has_consent(id, found)) => {
                 let (annotation, key) = (names::ADOPTABLE_BY_ANNOTATION, self.key());
@@ -302,11 +302,11 @@ impl Round<'_> {
             }
             Some(_) => match self.verified.spec().adopt {
                 Adopt::Never => {
-                    format!("{taken}; choose another name, or set `spec.adopt` to take it over")
+                    format!("{taken}; choose another name, or set `spec.adopt` to adopt it")
                 }
                 Adopt::IfUnchanged | Adopt::Always => {
                     format!(
-                        "{taken}, and is not as its manifest; choose another name, or set `spec.adopt: Always`"
+                        "{taken}, and differs from its manifest; choose another name, or set `spec.adopt: Always`"
                     )
                 }
             },

@@ -70,7 +70,7 @@ pub(super) fn changed_by(object: &Value) -> Option<&str> {
 /// What is said of an object that waits to be set back.
 pub(super) fn words(id: &ObjectId, changed_by: Option<&str>) -> String {
     let by = changed_by.map_or_else(|| "somebody".to_owned(), |by| format!("'{by}'"));
-    format!("{id} is changed by {by} again and again, and set back after growing waits")
+    format!("{id} is repeatedly changed by {by}, and reverted with backoff")
 }
 
 #[cfg(test)]

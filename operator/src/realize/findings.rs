@@ -59,7 +59,7 @@ impl Findings {
     pub(super) fn refuse(&mut self, subject: impl std::fmt::Display, error: &CallError) {
         if let CallError::Terminating { .. } = error {
             self.waits_for.insert(waits::namespaces());
-            let what = "the namespace is being deleted, and is made again when it is gone";
+            let what = "the namespace is terminating and will be recreated";
             self.waiting = Some(what.to_owned());
             return;
         }
@@ -146,7 +146,7 @@ mod tests {
                 .to_owned();
         let mut findings = Findings::default();
         findings.refuse("limits", &CallError::Terminating { message });
-        let words = "waiting: the namespace is being deleted, and is made again when it is gone";
+        let words = "waiting: the namespace is terminating and will be recreated";
         assert_eq!(findings.words().as_deref(), Some(words));
         assert_eq!(findings.phase(), PlacementPhase::Applied);
         assert_eq!(findings.waits_for, [waits::namespaces()].into());

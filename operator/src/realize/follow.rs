@@ -179,10 +179,10 @@ impl Host {
                     self.live.watch(kinds.collect());
                     *self.inventories.lock() = found;
                     let Err(error) = unreadable else { return };
-                    warn!(%error, "cannot read all that was applied here before, trying again");
+                    warn!(%error, "cannot read all inventories, retrying");
                 }
                 Err(error) => {
-                    warn!(%error, "cannot read what was applied here before, trying again");
+                    warn!(%error, "cannot read the inventories, retrying");
                 }
             }
             sleep(backoff(failures)).await;

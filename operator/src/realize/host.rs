@@ -244,7 +244,7 @@ impl Host {
                 PlacementPhase::Failed | PlacementPhase::Refused
             )
         {
-            warn!(workload = %key, message = report.message, "not as it should be");
+            warn!(workload = %key, message = report.message, "placement failed");
         }
         reports.placements.insert(key.clone(), report.into());
         self.uplink.report(reports.clone());

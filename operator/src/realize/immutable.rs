@@ -38,7 +38,7 @@ impl Round<'_> {
             return error;
         }
         let remedy = if self.is_recreatable(built) {
-            "; set `spec.update.onImmutable: Recreate` to delete it and make it again"
+            "; set `spec.update.onImmutable: Recreate` to delete and recreate it"
         } else {
             ""
         };
@@ -74,7 +74,7 @@ impl Round<'_> {
         {
             objects.delete(id, version, &found).await?;
         }
-        self.findings.waiting = Some(format!("{id} is deleted, to be made again"));
+        self.findings.waiting = Some(format!("{id} is being recreated"));
         Ok(())
     }
 }

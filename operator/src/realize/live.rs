@@ -165,7 +165,7 @@ impl Live {
                         failures = 0;
                     }
                 }
-                Err(error) => warn!(%kind, %error, "cannot watch, trying again"),
+                Err(error) => warn!(%kind, %error, "watch failed, retrying"),
             }
             tokio::time::sleep(backoff(failures)).await;
             failures += 1;

@@ -47,7 +47,7 @@ pub(super) async fn find(
         let add = |metadata: ObjectMeta| {
             let key = workload_of(&metadata).filter(&is_unknown);
             if let Some(key) = key.filter(|_| !has_owner(&metadata)) {
-                warn!(workload = %key, kind = kind.resource.kind, name = metadata.name, "no inventory names an object");
+                warn!(workload = %key, kind = kind.resource.kind, name = metadata.name, "found an object that is in no inventory");
                 add(found.entry(key).or_default(), &kind, metadata);
             }
             ControlFlow::<()>::Continue(())

@@ -40,7 +40,7 @@ impl RealizeMetrics {
         let realize = HistogramVec::new(
             HistogramOpts::new(
                 "hanse_realize_duration_seconds",
-                "Time to bring the objects of one placement to what was decided.",
+                "Time to reconcile the objects of a placement.",
             )
             .buckets(REALIZE_BUCKETS_SECONDS.to_vec()),
             &["outcome"],

@@ -203,7 +203,7 @@ pub(super) async fn remove_unused(cluster: &Cluster, name: &str) -> Result<(), C
     };
     let keeps = found.annotations().contains_key(names::KEEPS_ANNOTATION);
     if keeps || has_claims(&cluster.client, name).await? {
-        info!(namespace = name, "stays: something in it is kept");
+        info!(namespace = name, "namespace kept for its retained objects");
         return Ok(());
     }
     optional(api.delete(name, &DeleteParams::default())).await?;

@@ -53,7 +53,7 @@ impl Round<'_> {
             .filter_map(|it| it.name)
             .find(|name| starting.iter().any(|built| uses(built, name)))
         {
-            warn!(workload = %self.key(), claim, "starts on a volume from an earlier stay in this cluster");
+            warn!(workload = %self.key(), claim, "reusing a volume from an earlier placement in this cluster");
             self.inventory.old_claims.insert(claim, generation);
         }
     }

@@ -117,7 +117,7 @@ async fn remove_one(
     let is_volume = id.group_kind().is_volume();
     if stops {
         // The marks stay here too, so that it is taken over again if the workload comes back.
-        let left = "it existed before its workload, of which nothing runs here any more";
+        let left = "it existed before its workload, which no longer runs here";
         return Ok(Fate::Left(left.to_owned()));
     }
     if keep == Keep::Everything || !entry.made {
@@ -208,7 +208,7 @@ pub(super) async fn ends(
     let which = ListParams::default().labels(&labels);
     let pods = objects.pods(&id.namespace, &which).await?;
     let runs = runs_any(&live, &pods);
-    Ok(runs.then(|| "has pods that are ending".to_owned()))
+    Ok(runs.then(|| "has terminating pods".to_owned()))
 }
 
 /// What an object whose deletion was asked for waits for.

@@ -53,8 +53,7 @@ impl Host {
         };
         let (placement, removal) = (slice.placements.get(&key), slice.removals.get(&key));
         if let Err(error) = self.migrate(&key, placement.map(|it| &**it)).await {
-            let message =
-                format!("cannot migrate the labels of its objects, trying again: {error}");
+            let message = format!("cannot migrate the labels of its objects, retrying: {error}");
             if let Some(placement) = placement {
                 let report = PlacementReport {
                     phase: PlacementPhase::Failed,
@@ -83,7 +82,7 @@ impl Host {
                 self.report_removal(
                     &key,
                     removal.epoch,
-                    "its pods stay until resolvers have forgotten their address",
+                    "its pods stay until the DNS TTL expires",
                 );
             }
             return Next::After(wait);

@@ -80,13 +80,13 @@ impl Host {
                 match result {
                     Ok(()) => {
                         if stopped.insert(id.clone()) {
-                            info!(object = %id, namespace = id.namespace, "stopped: this member's lease is over");
+                            info!(object = %id, namespace = id.namespace, "workload stopped: this member's lease expired");
                         }
                     }
                     Err(error) => {
                         stopped.remove(&id);
                         if failed.insert(id.clone()) {
-                            warn!(object = %id, namespace = id.namespace, %error, "could not stop it although this member's lease is over; trying again");
+                            warn!(object = %id, namespace = id.namespace, %error, "cannot stop the workload after this member's lease expired; retrying");
                         }
                     }
                 }
@@ -129,7 +129,7 @@ impl Host {
         let late = || {
             let within = STOPS_WITHIN.as_secs();
             Err(CallError::Unavailable(format!(
-                "no answer within {within} s"
+                "timed out after {within} s"
             )))
         };
         (object.id, result.unwrap_or_else(|_| late()))

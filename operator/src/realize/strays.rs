@@ -36,7 +36,7 @@ impl Host {
                 LONGEST.min(pause * 2)
             };
             for workload in strays {
-                warn!(%workload, "it runs here, and the ledger does not say so; asking");
+                warn!(%workload, "workload runs here without a placement in the ledger; querying the leader");
                 let asking = self.uplink.propose(Command::Stray { workload });
                 if timeout(ANSWERS_WITHIN, asking).await.is_err() {
                     break;

@@ -44,9 +44,7 @@ impl Host {
             let tried = timeout(WITHIN, self.try_out(&asked.trial)).await;
             let tried = tried.unwrap_or_else(|_| {
                 let within = WITHIN.as_secs();
-                Err(format!(
-                    "its API server did not answer everything within {within} s"
-                ))
+                Err(format!("its API server timed out after {within} s"))
             });
             let tried = tried.unwrap_or_else(Tried::refused);
             self.uplink.tried(&asked, tried).await;
@@ -59,7 +57,7 @@ impl Host {
             workload,
             placement,
         } = trial;
-        let slice = self.slice().ok_or("it knows no federation yet")?;
+        let slice = self.slice().ok_or("it has not joined a federation yet")?;
         let dereferenced = self.dereference(&slice, workload, placement).await;
         let dereferenced = dereferenced
             .ok_or("it has not read its own policies yet, or does not know who vouches for you")?;

@@ -156,7 +156,7 @@ pub(super) enum Refusal {
         actual: OwnerName,
         claimed: OwnerName,
     },
-    #[error("it was signed by another key than that of '{0}'")]
+    #[error("it was not signed with the key of '{0}'")]
     ForeignKey(MemberName),
     #[error(
         "its author '{author}' shows no invitation by a cluster of '{owner}' that this member knows: ask '{owner}' whether it is theirs. If it is \
@@ -169,9 +169,9 @@ pub(super) enum Refusal {
     },
     #[error("its author's signature is not valid: {0}")]
     Unverified(#[from] VerifyError),
-    #[error("its author signed something else than this workload")]
+    #[error("its author's signature covers a different workload")]
     ForeignProof,
-    #[error("its specification breaks a rule: {0}")]
+    #[error("its spec is invalid: {0}")]
     Invalid(#[from] SpecError),
     #[error("this host's policies do not allow it: {0}")]
     NotGranted(#[from] grant::Refusal),
@@ -182,12 +182,11 @@ pub(super) enum Refusal {
     #[error(transparent)]
     Sealed(#[from] SealError),
     #[error(
-        "it asks for `failover.fencing: Sidecar`, and this host's operator was not told what to make fences of (--fence-image and \
-         --fence-ask)"
+        "it sets `failover.fencing: Sidecar`, but this host's operator has no sidecar configuration (--fence-image and --fence-ask)"
     )]
     NoFence,
     #[error(
-        "it has `spec.data`, and this host's operator was not told its image (--fence-image and --fence-ask)"
+        "it sets `spec.data`, but this host's operator has no image configured (--fence-image and --fence-ask)"
     )]
     NoImage,
     #[error("it has `spec.data`, and its role or the password of its followers is missing")]

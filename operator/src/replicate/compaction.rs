@@ -42,7 +42,7 @@ pub async fn keep_compacting(ledger: Ledger, most: u64) {
         // Also after a failure: what is wrong with a disk would be wrong at the next entry too.
         cut_at = written;
         if let Err(error) = cut(&ledger).await {
-            warn!(%error, "failed to cut the log, trying again after {most} more bytes");
+            warn!(%error, "log compaction failed, retrying after {most} more bytes");
         }
     }
 }

@@ -38,11 +38,11 @@ pub async fn keep_comparing(ledger: Ledger, every: Duration) -> Result<(), Unfit
             Some(Comparison::Differs) => return Err(Unfit::Differs { after: index }),
             Some(Comparison::Undecided) => warn!(
                 index,
-                "voters hold different states after the same entry, and no majority holds the same: compare their versions and disks"
+                "voter states diverge at the same entry, with no majority: compare their versions and disks"
             ),
             Some(Comparison::OthersDiffer) => warn!(
                 index,
-                "another voter holds something else than the majority that this one belongs to: it will find out, and ask for another seat"
+                "another voter's state diverges from the majority; it will detect this and request a new seat"
             ),
             Some(Comparison::Same) => compared = index,
             None => {}
@@ -131,7 +131,7 @@ async fn ask_others(ledger: &Ledger, index: u64) -> (usize, Vec<(NodeId, Held)>)
         match line.held(index).await {
             Ok(held) => Some((NodeId(*node), held)),
             Err(error) => {
-                debug!(node, %error, "a voter did not say what it holds");
+                debug!(node, %error, "a voter did not report its state");
                 None
             }
         }

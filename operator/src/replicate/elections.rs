@@ -104,7 +104,7 @@ impl Elections {
             let patience = silence.patience();
             info!(
                 ?patience,
-                place, "no leader is heard; standing for election until one is"
+                place, "no contact with a leader; starting elections"
             );
         }
         true

@@ -33,7 +33,7 @@ pub async fn keep_erasing(ledger: Ledger) {
                     "erased the log and the snapshots from before Secrets were sealed"
                 );
             }
-            Err(error) => warn!(%error, "cannot erase old entries, trying again"),
+            Err(error) => warn!(%error, "cannot erase old entries, retrying"),
         }
     }
 }

@@ -345,7 +345,7 @@ impl Ledger {
                 .map_err(stopped)?;
             let handed_over = leadership.wait_for(|leadership| !leadership.is_self);
             if timeout(HANDOVER_TIMEOUT, handed_over).await.is_err() {
-                tracing::warn!(%successor, "no voter took over in time; the others will elect a leader");
+                tracing::warn!(%successor, "leadership transfer timed out; the other voters will elect a leader");
             }
         }
         self.close().await

@@ -137,7 +137,7 @@ async fn take_step(
             tracing::warn!(
                 ?nodes,
                 within = ?patience.slow_learner,
-                "these members do not vote: they did not get the whole ledger in time, or do not answer; trying again later"
+                "members not promoted to voters: they did not catch up in time or do not respond; retrying later"
             );
             let nodes = nodes.into_iter().map(|node| node.0).collect();
             change(ledger, ChangeMembers::RemoveNodes(nodes)).await

@@ -60,7 +60,7 @@ pub(super) fn verified(assurance: &Assurance, slice: Option<&Slice>, now: &Time)
         (None, Told::OtherAssignment) => otherwise("work for this member"),
         (None, Told::Unknown) if assurance.signed.is_some() => unknown(
             "NotCompared",
-            "most voters signed the ledger; what they sign next shows whether this member is told the same",
+            "a majority of voters signed the ledger; this member's view is verified at the next checkpoint",
         ),
         (None, Told::Unknown) => unknown(
             "NotSigned",

@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::observe::Problem;
 
-const PLANNING: &str = "the planner has not decided yet";
+const PLANNING: &str = "the workload is not scheduled yet";
 
 /// Why it is not known yet whether it survives a loss.
 const NOT_DRILLED: &str = "NotDrilled";
@@ -168,7 +168,7 @@ fn readiness(
         ),
         (true, _, _) if *desired == 0 => (
             "ScaledToZero",
-            format!("0 replicas are asked for, and its objects exist: {at}"),
+            format!("scaled to 0 replicas; the objects exist: {at}"),
         ),
         (true, _, _) => ("AllReplicasReady", counts + &remarks(owned)),
         (_, true, _) => ("NotPlaced", why_unplaced(facts)),
@@ -325,7 +325,9 @@ fn survivability(facts: &Facts<'_>) -> Finding {
                 kind: SURVIVABLE,
                 holds: ConditionStatus::Unknown,
                 reason: NOT_DRILLED.to_owned(),
-                message: "others may host it, and the leader is finding out whether they have room after a loss".to_owned(),
+                message:
+                    "other members are eligible; the leader is still checking whether they have capacity after a loss"
+                        .to_owned(),
             };
         }
         let data = if facts.owned.spec.has_claims() && facts.owned.spec.data.is_none() {
@@ -390,9 +392,9 @@ pub(super) fn while_removed(placements: &[PlacementStatus]) -> Vec<Finding> {
         .map(|it| format!("{}: {}", it.member, it.message));
     let pending = pending.collect::<Vec<_>>().join("; ");
     let message = if pending.is_empty() {
-        "it is being deleted".to_owned()
+        "the workload is being deleted".to_owned()
     } else {
-        format!("it is being deleted: {pending}")
+        format!("the workload is being deleted: {pending}")
     };
     vec![
         Finding::new(READY, false, REASON, &*message),

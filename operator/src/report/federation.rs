@@ -131,7 +131,7 @@ fn configured(question: &Question<'_>, now: &Time) -> Condition {
         (None, None) => (
             true,
             "AsTheFederation",
-            "this operator's flags equal the federation's timings".to_owned(),
+            "this operator's flags match the federation's timings".to_owned(),
         ),
     };
     Condition::new(CONFIGURED, holds, reason, message, now.clone())
@@ -144,7 +144,7 @@ fn braked(slice: Option<&Slice>, now: &Time) -> Condition {
     let names = some_names(held_back.map(|(name, _)| name.as_str()), MOST_HELD_BACK);
     let is_braked = names.is_some();
     let (reason, message) = match names {
-        None => ("NotBraked", "nobody's silence is ignored".to_owned()),
+        None => ("NotBraked", "no failover is held back".to_owned()),
         Some(names) => (
             "ManySilent",
             format!(
@@ -171,7 +171,7 @@ fn conditions(known: bool, standing: Standing, offer: Option<&str>, now: &Time) 
     } else {
         (
             "NoStream",
-            "no voter accepts this member's stream; the operator tries them one after the other",
+            "no voter accepts this member's stream; the operator retries each voter in turn",
         )
     };
     let quorum = if quorate {
@@ -342,7 +342,7 @@ mod tests {
                 condition.status, condition.reason, condition.message
             )
         };
-        assert_eq!(text(&slice), "False NotBraked: nobody's silence is ignored");
+        assert_eq!(text(&slice), "False NotBraked: no failover is held back");
         let held_back = Heard {
             silent: true,
             held_back: true,
@@ -463,7 +463,7 @@ mod tests {
                 configured_text(longer, Some(problem))
             ],
             [
-                "True AsTheFederation: this operator's flags equal the federation's timings",
+                "True AsTheFederation: this operator's flags match the federation's timings",
                 "False FlagsDiffer: --lease is 8s, the federation uses 5s",
                 "False TimingsRejected: not permitted"
             ]

@@ -42,12 +42,12 @@ pub(super) fn status(before: &MemberStatus, question: &Question<'_>, now: &Time)
         state::Lease::Held { .. } if heard.silent => (
             Lease::Held,
             "Silent",
-            "no heartbeat arrived for longer than usual; divided workloads run its replicas elsewhere in addition",
+            "heartbeats are overdue; divided workloads run surge replicas elsewhere",
         ),
         state::Lease::Held { .. } if heard.control_plane_down => (
             Lease::Held,
             "ControlPlaneDown",
-            "its heartbeats arrive, and its API server answers nothing: what runs there goes on, and nothing new is applied",
+            "heartbeats arrive, but the API server does not respond: workloads keep running, and no changes are applied",
         ),
         state::Lease::Held { .. } => (Lease::Held, "LeaseHeld", "its heartbeats arrive"),
         state::Lease::Lost { .. } => (
@@ -95,7 +95,7 @@ fn synced(question: &Question<'_>, now: &Time) -> Condition {
     let same = attributes_of(question.spec) == question.row.attributes;
     let (holds, reason, message) = match (question.problem, same) {
         (Some(problem), _) => (false, problem.reason, &*problem.message),
-        (None, true) => (true, "InLedger", "this row equals the ledger's description"),
+        (None, true) => (true, "InLedger", "the spec matches the ledger"),
         (None, false) => (
             false,
             "Replicating",
@@ -194,7 +194,7 @@ mod tests {
             ]
             .map(|status| condition_of(&status, SYNCED)),
             [
-                "True InLedger: this row equals the ledger's description",
+                "True InLedger: the spec matches the ledger",
                 "False Replicating: the ledger does not have this description yet",
                 "False DescriptionRejected: too long"
             ]

@@ -73,7 +73,7 @@ pub(super) fn status(
 
 fn limited(warnings: &[String], now: &Time) -> Condition {
     let (reason, message) = if warnings.is_empty() {
-        ("LimitsSet", "no grant leaves a limit open".to_owned())
+        ("LimitsSet", "every grant sets all limits".to_owned())
     } else {
         ("LimitsOpen", warnings.join("; "))
     };
@@ -85,7 +85,7 @@ fn publication(published: &Published) -> (ConditionStatus, &'static str, String)
         Published::Yes => (
             ConditionStatus::True,
             "InLedger",
-            "the federation plans with these grants".to_owned(),
+            "the scheduler uses these grants".to_owned(),
         ),
         Published::NotYet => (
             ConditionStatus::Unknown,
@@ -170,7 +170,7 @@ mod tests {
                 condition_text(Published::Unreadable("no such owner".into()))
             ],
             [
-                "True InLedger: the federation plans with these grants",
+                "True InLedger: the scheduler uses these grants",
                 "Unknown Replicating: the ledger does not have the newest grants yet; they are enforced here already",
                 "False Rejected: the ledger rejected the grants of this cluster: too many",
                 "False Unreadable: this policy grants nothing, because it cannot be read: no such owner"

@@ -24,7 +24,7 @@ impl Refused {
                     warn!(
                         object = name,
                         error = why,
-                        "the API server refuses to show it"
+                        "the API server refused to write the object"
                     );
                     reasons.insert(name.to_owned(), why);
                 }

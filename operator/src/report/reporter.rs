@@ -123,7 +123,7 @@ impl Reporter<'_> {
             let seen = Standing::of(&standing.borrow_and_update());
             let written = self.write_all(seen, &mut growth).await;
             if let Some(error) = failures.first(&written) {
-                warn!(%error, "cannot write status, trying again");
+                warn!(%error, "cannot write status, retrying");
             }
             if written.is_err() {
                 sleep(AFTER_FAILURE).await;

@@ -115,7 +115,7 @@ pub(super) fn status(
     let findings = match &owned {
         _ if !question.quorate => question.unanswered(),
         Some(owned) => findings(&status, question.slice, owned),
-        None => conditions::unknown("Replicating", "the ledger does not have it yet"),
+        None => conditions::unknown("Replicating", "the workload is not in the ledger yet"),
     };
     if question
         .owned
@@ -222,11 +222,10 @@ fn placed(placements: &[PlacementStatus]) -> impl Iterator<Item = &PlacementStat
 }
 
 /// What is said of a placement whose member's API server answers nothing.
-const UNKNOWN: &str =
-    "the API server there answers nothing: what runs goes on, and how it is, is not known";
+const UNKNOWN: &str = "the member's API server does not respond: the workload keeps running, and its state is unknown";
 
 /// What is said of a placement in a drained member as long as it is there.
-const DRAINED: &str = "its owner drains this member: it leaves once others are ready with it, and stays if none may host it";
+const DRAINED: &str = "the member is being drained: the workload leaves once it is ready elsewhere, and stays if no other member may host it";
 
 fn placement(
     slice: &Slice,
@@ -257,7 +256,7 @@ fn placement(
     let message = match (state, current, &standing.reason) {
         (PlacementState::Lost, ..) => lost(&owned.spec).to_owned(),
         (PlacementState::Silent, ..) => {
-            "it is silent for longer than usual, and others run its replicas in addition".to_owned()
+            "the member is silent; surge replicas run elsewhere".to_owned()
         }
         (PlacementState::Unknown, ..) => UNKNOWN.to_owned(),
         (PlacementState::Removing, ..) => removing(standing),
@@ -312,7 +311,7 @@ fn removing(standing: &HostStanding) -> String {
     match report.filter(|report| report.phase == PlacementPhase::Removing) {
         Some(report) if standing.lease_held => report.message.clone(),
         Some(_) | None if standing.lease_held => {
-            "waiting until the member has removed it".to_owned()
+            "waiting for the member to remove the objects".to_owned()
         }
         Some(_) | None => "its lease ended: it removes its objects when it returns".to_owned(),
     }

@@ -113,7 +113,7 @@ impl Workloads<'_> {
             let (failed, errors): (BTreeSet<_>, Vec<_>) = failed.unzip();
             let outcome = errors.into_iter().next().map_or(Ok(()), Err);
             if let Some(error) = failures.first(&outcome) {
-                warn!(%error, "cannot write the status of a workload, trying again");
+                warn!(%error, "cannot write the status of a workload, retrying");
             }
             if !failed.is_empty() {
                 due.mark_all(failed);

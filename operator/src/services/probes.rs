@@ -93,7 +93,7 @@ async fn probe(
     };
     let address = gateway.address.as_deref().unwrap_or_default();
     // Not in the report: a guest could publish private addresses of this cluster, and read their errors.
-    warn!(%host, address, %tenant, %error, "a gateway cannot be called");
+    warn!(%host, address, %tenant, %error, "a gateway is unreachable");
     Some(format!(
         "the gateway of {host} at {address} cannot be called; check its chart value `gateway.address` and the firewalls"
     ))

@@ -123,7 +123,7 @@ pub(super) async fn retire(cluster: &Cluster, uplink: &Uplink) {
         loop {
             let result = delete_objects(cluster).await;
             if let Some(error) = failures.first(&result) {
-                warn!(%error, "cannot delete the objects of a former gateway, trying again");
+                warn!(%error, "cannot delete the objects of a former gateway, retrying");
             }
             if result.is_ok() {
                 return;

@@ -55,21 +55,21 @@ impl UplinkMetrics {
             commands: IntCounterVec::new(
                 Opts::new(
                     "hanse_commands_total",
-                    "Commands this member proposed to the ledger, by what came of them.",
+                    "Commands this member proposed to the ledger, by outcome.",
                 ),
                 &["outcome"],
             )?,
             command: Histogram::with_opts(
                 HistogramOpts::new(
                     "hanse_command_duration_seconds",
-                    "Time from sending a command to the quorum until its outcome: a commit, and the way there and back.",
+                    "Latency of a command sent to the quorum, including the commit and the round trip.",
                 )
                 .buckets(COMMAND_BUCKETS_SECONDS.to_vec()),
             )?,
             heartbeat: Histogram::with_opts(
                 HistogramOpts::new(
                     "hanse_heartbeat_round_trip_seconds",
-                    "Time from sending a heartbeat to the quorum until its answer.",
+                    "Round-trip time of a heartbeat to the quorum.",
                 )
                 .buckets(HEARTBEAT_BUCKETS_SECONDS.to_vec()),
             )?,

@@ -124,7 +124,7 @@ impl Proofs {
         }
         if last < Some(next.checkpoint.place()) {
             if kept.is_some_and(|kept| !next.follows(kept)) {
-                info!("most voters are others than when this member last knew them");
+                info!("a majority of the voters changed since this member last saw them");
             }
             let mut signed = next.clone();
             // So that whoever shows it need not verify it again.
@@ -175,7 +175,7 @@ impl Proofs {
                 warn!(
                     entry = compared,
                     ?told,
-                    "this leader does not tell what most voters decided"
+                    "this leader contradicts the majority of voters"
                 );
             }
             (it.told, it.compared) = (told, compared);

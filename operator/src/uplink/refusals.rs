@@ -32,7 +32,7 @@ impl Refusals {
             _ => false,
         };
         if stays && self.logged.len() < MOST_LOGGED && self.logged.insert(end.to_string()) {
-            warn!(reason = %end, "cannot attach to the federation; trying again");
+            warn!(reason = %end, "cannot attach to the federation; retrying");
         } else {
             debug!(reason = %end, "could not attach");
         }

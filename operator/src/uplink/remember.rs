@@ -40,7 +40,7 @@ async fn remember_lease(uplink: Uplink, directory: PathBuf, environment: Environ
         if let Err(error) = store(ends).await
             && !std::mem::replace(&mut warned, true)
         {
-            warn!(%error, "cannot store the end of this member's lease; what is `Single` stops at the next restart");
+            warn!(%error, "cannot store this member's lease expiry; `Single` workloads stop at the next restart");
         }
     }
 }
@@ -68,7 +68,7 @@ async fn remember_checkpoint(uplink: Uplink, directory: PathBuf, environment: En
             .replace_durably(directory.join(CHECKPOINT), content);
         match storing.await {
             Ok(()) => stored = signed,
-            Err(error) => warn!(%error, "cannot store what most voters signed"),
+            Err(error) => warn!(%error, "cannot store the signed checkpoint"),
         }
     }
 }

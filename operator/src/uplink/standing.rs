@@ -75,7 +75,8 @@ impl Standing {
             let by = offered.by.short();
             warn!(
                 entry = offered.index,
-                by, "the ledger went on without a majority of its voters; not following it unasked"
+                by,
+                "the ledger was recovered without a majority of its voters; not following it without the owner's approval"
             );
         }
     }

@@ -295,7 +295,7 @@ impl Task {
     /// Ends the lease after a suspend, and forgets the heartbeats from before it.
     fn notice_suspend(&mut self) {
         if self.suspends.has_woken() {
-            warn!("this machine was suspended, so its lease is over");
+            warn!("this machine was suspended, so its lease expired");
             self.lease = OwnLease::default();
             self.publish_end();
         }

@@ -45,7 +45,7 @@ impl SeatKeeper {
             };
             let signed = SignedCommand::sign(&federation, &self.credentials.key, 1, &command);
             if let Err(reason) = ledger.propose(signed).await {
-                error!(%reason, "failed to found the federation; trying again");
+                error!(%reason, "failed to found the federation; retrying");
             }
         }
         // Until this is stored the founding has not ended, also for this process.
@@ -71,13 +71,10 @@ impl SeatKeeper {
         if slices.wait_for(has_changed).await.is_err() {
             return;
         }
-        info!(
-            address,
-            "telling the other members the address of this voter"
-        );
+        info!(address, "publishing this voter's address");
         let command = Command::ChangeAddress { node, address };
         if let Ok(Outcome::Rejected { rejection }) = self.uplink.propose(command).await {
-            error!(%rejection, "the others were not told the address of this voter: it was refused");
+            error!(%rejection, "this voter's address was rejected and is not published");
         }
     }
 }

@@ -123,7 +123,7 @@ async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>) {
         applied.mark_unchanged();
         // The term goes on, with its deadlines and with the streams of the members, who report nothing twice.
         if let Err(error) = term.decide().await {
-            warn!(%error, "a decision has no answer; deciding again once a quorum answers");
+            warn!(%error, "a decision was not acknowledged; retrying once a quorum responds");
             confirmed(leader).await;
 
             continue;

@@ -178,13 +178,13 @@ impl LeaderState {
             .into_iter()
             .filter_map(|it| state.member_at(it))
         {
-            warn!(%voter, "this voter's ledger answers nothing: it does not count for the quorum");
+            warn!(%voter, "voter's ledger is unresponsive and does not count towards the quorum");
         }
         for (voter, _) in (before - &silent)
             .into_iter()
             .filter_map(|it| state.member_at(it))
         {
-            info!(%voter, "this voter's ledger answers again");
+            info!(%voter, "voter's ledger is responsive again");
         }
         self.change_standing(|standing| standing.silent_voters = silent);
     }

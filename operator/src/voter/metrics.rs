@@ -28,26 +28,26 @@ impl VoterMetrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let failovers = IntCounter::new(
             "hanse_failovers_total",
-            "Placements this operator, as leader, gave to another member because their host was lost.",
+            "Placements that this operator, as leader, moved because their host was lost.",
         )?;
         let surges = IntCounter::new(
             "hanse_surges_total",
-            "Placements this operator, as leader, enlarged or made in addition because another member was silent.",
+            "Placements that this operator, as leader, created or scaled up because another member was silent.",
         )?;
         let durations = HistogramOpts::new(
             "hanse_failover_duration_seconds",
-            "Time since this operator, as leader, last heard a member that went silent or was lost, until others were given its \
-             replicas (placed) and were ready with them (ready). The loss of a leader is not measured: nobody else heard its members.",
+            "Time from this leader's last contact with a silent or lost member until its replicas were rescheduled (placed) and \
+             ready (ready). The loss of a leader is not measured, because only the leader receives heartbeats.",
         );
         let durations = durations.buckets(DURATIONS.to_vec());
         let durations = HistogramVec::new(durations, &["cause", "phase"])?;
         let silent = IntGauge::new(
             "hanse_silent_members",
-            "Members that this operator, as leader, has not heard for longer than usual and that are not lost yet.",
+            "Members that this operator, as leader, sees as silent but not yet lost.",
         )?;
         let held_back = IntGauge::new(
             "hanse_silent_members_held_back",
-            "Of these, the members whose replicas are not placed elsewhere in addition, because too many are silent at once.",
+            "Silent members that get no surge replicas because too many members are silent at once.",
         )?;
         let not_open = IntGauge::new(
             "hanse_ledger_not_open",

@@ -139,7 +139,7 @@ impl SeatKeeper {
         let seat = match self.stored_node()? {
             Some(node) => match self.open(node, founding).await {
                 Err(error) if error.is_loss() => {
-                    warn!(%node, %error, "this replica must not vote any more; asking for another seat");
+                    warn!(%node, %error, "this replica must no longer vote; requesting a new seat");
                     self.show(Some(error.to_string()));
                     if matches!(error, LedgerError::Older { .. }) {
                         self.older.send_replace(Some(node));

@@ -308,7 +308,7 @@ impl Session {
             bytes => match Capacity::read(bytes) {
                 Ok(capacity) => Some(capacity),
                 Err(reason) => {
-                    warn!(member = %self.name, reason, "cannot use what a member reports of its room");
+                    warn!(member = %self.name, reason, "invalid capacity report from a member");
                     None
                 }
             },

@@ -68,7 +68,7 @@ impl SeatKeeper {
         let entry = succession.index;
         warn!(
             entry,
-            "the ledger goes on with this member as its only voter"
+            "recovered the ledger with this member as its only voter"
         );
         Ok(())
     }
@@ -93,13 +93,13 @@ impl SeatKeeper {
         }
         self.older.send_replace(None);
         if let Err(error) = self.replicas().forget_restored() {
-            warn!(%error, "cannot delete what was restored from a backup; nothing uses it");
+            warn!(%error, "cannot delete the unused files of a restored backup");
         }
         if !comes_to(ledger, |state| state.voters.contains(&node)).await {
             return;
         }
         if let Err(error) = self.replicas().forget_before(node) {
-            warn!(%error, "cannot delete the replicas of former seats; nothing uses them");
+            warn!(%error, "cannot delete the unused replicas of former seats");
         }
     }
 }

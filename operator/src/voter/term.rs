@@ -124,7 +124,7 @@ impl<'a> Term<'a> {
         let was_confirmed = std::mem::replace(&mut self.confirmed, confirmed.is_ok());
         if let Err(error) = confirmed {
             if was_confirmed {
-                warn!(%error, "a lease is over; waiting to be confirmed as the leader");
+                warn!(%error, "a lease expired; waiting to be confirmed as the leader");
             }
             return Ok(());
         }
@@ -134,7 +134,7 @@ impl<'a> Term<'a> {
             return Ok(());
         }
         for (member, _) in &due {
-            warn!(member = %member, "lost: its lease ended");
+            warn!(member = %member, "member lost: its lease expired");
             self.note_away(member);
             self.failovers.lost(member, now);
         }
@@ -162,7 +162,7 @@ impl<'a> Term<'a> {
             return Ok(());
         }
         for (member, _) in &leases {
-            info!(member = %member, "back: its lease is renewed");
+            info!(member = %member, "member returned: its lease is renewed");
         }
         self.propose(Command::RenewLeases { leases })
             .await
@@ -215,10 +215,10 @@ impl<'a> Term<'a> {
         let was_braked = self.suspects.is_braked();
         for member in &silent - &self.suspects.silent {
             self.note_away(&member);
-            info!(member = %member, "silent for longer than usual, or without an API server for too long");
+            info!(member = %member, "member is silent for longer than usual, or its API server is down for too long");
         }
         for member in self.suspects.silent.difference(&silent) {
-            info!(member = %member, "no longer away: heard steadily, or lost");
+            info!(member = %member, "member is no longer silent: its heartbeats are steady, or it is lost");
         }
         if !self.suspects.update(silent, members) {
             return;
@@ -226,7 +226,7 @@ impl<'a> Term<'a> {
         if self.suspects.is_braked() && !was_braked {
             warn!(
                 members = self.suspects.silent.len(),
-                "too many members are silent at once: their shares stay until their leases end"
+                "too many members are silent at once: their replicas stay until their leases expire"
             );
         }
         self.leader.metrics.show(&self.suspects);

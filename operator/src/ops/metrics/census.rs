@@ -155,37 +155,34 @@ impl Collector {
             census,
             attached: IntGauge::new(
                 "hanse_attached",
-                "1 while the quorum answers this member within a lease, else 0.",
+                "1 if the quorum responded to this member within the lease duration, else 0.",
             )?,
             contradicted: IntGauge::new(
                 "hanse_ledger_contradicted",
-                "1 while this member is told something else than most voters signed, else 0.",
+                "1 while this member's view of the ledger contradicts the signed checkpoint, else 0.",
             )?,
             leads: IntGauge::new("hanse_is_leader", "1 while this member leads, else 0.")?,
             active: IntGauge::new(
                 "hanse_active",
-                "1 while this operator acts on its cluster, 0 while another one of its member does.",
+                "1 while this operator is the active operator of its member, 0 while it is a standby.",
             )?,
             height: IntGauge::new(
                 "hanse_ledger_height",
                 "Index of the newest ledger entry this member has seen applied.",
             )?,
-            term: IntGauge::new("hanse_ledger_term", "Raft term; grows with every election.")?,
+            term: IntGauge::new("hanse_ledger_term", "Current Raft term.")?,
             voters: IntGauge::new("hanse_voters", "Members that vote.")?,
             members: IntGaugeVec::new(
                 Opts::new("hanse_members", "Members, by the state of their lease."),
                 &["lease"],
             )?,
             placements: IntGaugeVec::new(
-                Opts::new(
-                    "hanse_placements",
-                    "Placements of this member, by how far they are.",
-                ),
+                Opts::new("hanse_placements", "Placements of this member, by state."),
                 &["phase"],
             )?,
             unplaced: IntGauge::new(
                 "hanse_workloads_unplaced",
-                "Workloads of this member's owner that have too few places to run.",
+                "Workloads of this member's owner that have unscheduled replicas.",
             )?,
         })
     }

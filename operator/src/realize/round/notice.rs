@@ -35,7 +35,7 @@ impl Host {
             Ok(Some(notice)) => notice,
             Ok(None) => return round.await,
             Err(error) => {
-                warn!(workload = %key, %error, "cannot store the notice of a guest, trying again");
+                warn!(workload = %key, %error, "cannot store a guest's notice period, retrying");
                 round.await;
                 return Next::Retry;
             }
@@ -95,7 +95,7 @@ impl Host {
                 Box::pin(self.store(key, Inventory { stay, ..inventory })).await?;
             }
             if let Some(notice) = self.notice_words(key) {
-                info!(workload = %key, notice, "gave a guest notice");
+                info!(workload = %key, notice, "started a guest's notice period");
             }
         }
         Ok(stay.notice)
@@ -122,7 +122,7 @@ impl Host {
             inventory.objects.clear();
             inventory.stay.ended = true;
             self.store(key, inventory).await?;
-            info!(workload = %key, "ended a guest whose notice ran out");
+            info!(workload = %key, "evicted a guest whose notice period expired");
         }
         Ok(pending)
     }

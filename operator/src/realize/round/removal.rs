@@ -40,7 +40,7 @@ impl Host {
             let federation = self.slice().map(|slice| slice.federation.id);
             let applied = federation.map(|it| inventory.epoch_in(&it));
             if applied.is_none_or(|applied| applied > removal.epoch) {
-                warn!(workload = %key, "ignored a removal that is older than what runs");
+                warn!(workload = %key, "ignored a removal that is older than the running placement");
                 return Next::Done;
             }
             if !self.may_remove(key, removal).await {
@@ -186,7 +186,7 @@ impl Host {
         self.forget(key);
         let Removed { pending, left } = removed?;
         for left in &left {
-            info!(workload = %key, left, "left behind");
+            info!(workload = %key, left, "object retained");
         }
         if !pending.is_empty() {
             self.inventories.lock().insert(key.clone(), inventory);

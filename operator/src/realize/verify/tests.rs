@@ -70,7 +70,7 @@ const REFUSED: &[Row] = &[
     (
         "the author has another key now",
         |case| author(case).key = PrivateKey::from_seed(&[9; 32]).public(),
-        "it was signed by another key than that of 'acme-1'",
+        "it was not signed with the key of 'acme-1'",
     ),
     (
         "nobody has vouched for the author",
@@ -98,7 +98,7 @@ const REFUSED: &[Row] = &[
             let other = "acme/shop/api".parse().unwrap();
             case.placement.proof = sign(&case.slice.federation.id, &put(&other, &case.spec));
         },
-        "its author signed something else than this workload",
+        "its author's signature covers a different workload",
     ),
     (
         "the proof is of another command",
@@ -110,7 +110,7 @@ const REFUSED: &[Row] = &[
             };
             case.placement.proof = sign(&case.slice.federation.id, &removal);
         },
-        "its author signed something else than this workload",
+        "its author's signature covers a different workload",
     ),
     (
         "there is no grant",
@@ -215,7 +215,7 @@ fn a_signed_specification_that_breaks_a_rule_is_refused() {
     let case = case().with_spec(|spec| spec.manifests.clear());
     assert_eq!(
         refusal(&case),
-        "its specification breaks a rule: `manifests` must have 1 to 256 items, not 0"
+        "its spec is invalid: `manifests` must have 1 to 256 items, not 0"
     );
 }
 
@@ -266,7 +266,7 @@ fn an_override_changes_what_runs_here_and_a_label_that_is_missing_here_is_named(
     let case = changing();
     assert_eq!(
         refusal(&case),
-        "its specification breaks a rule: `overrides[0]` takes label 'disk' of the member, and this member has none"
+        "its spec is invalid: `overrides[0]` takes label 'disk' of the member, and this member has none"
     );
 }
 

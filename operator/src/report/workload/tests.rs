@@ -273,7 +273,7 @@ fn nothing_is_ready_before_the_ledger_and_the_planner_have_the_edit() {
     assert_eq!(accepted.observed_generation, Some(4));
     assert_eq!(
         condition_text(&accepted, "Ready"),
-        "False Planning: the planner has not decided yet"
+        "False Planning: the workload is not scheduled yet"
     );
 }
 
@@ -295,7 +295,7 @@ fn what_is_not_asked_to_run_is_ready_and_says_so() {
         words(|spec| spec.placement.replicas = Some(0)),
         (
             0,
-            "True ScaledToZero: 0 replicas are asked for, and its objects exist: a 0/0".into(),
+            "True ScaledToZero: scaled to 0 replicas; the objects exist: a 0/0".into(),
             "True Placed: on a 0/0".into()
         )
     );
@@ -439,7 +439,7 @@ fn survivable_says_whether_it_survives_what_it_must_and_which_domain_breaks_it()
             "False NoQuorum: would not survive the loss of any one owner, only of any one region: without owner 'acme' the \
              federation has 1 of 3 voters, and nothing is decided with less than 2",
             "False NoOtherHost: would not survive the loss of any one cluster: no other member may host it",
-            "False NotPlanned: would not survive the loss of any one cluster: the planner has not decided yet",
+            "False NotPlanned: would not survive the loss of any one cluster: the workload is not scheduled yet",
         ]
     );
 }
@@ -477,7 +477,7 @@ fn that_it_survives_a_loss_is_said_once_there_is_known_to_be_room_and_then_holds
     let first = told(0, &owned, &FederatedWorkloadStatus::default());
     assert_eq!(
         words(&first),
-        "None Unknown NotDrilled: others may host it, and the leader is finding out whether they have room after a loss"
+        "None Unknown NotDrilled: other members are eligible; the leader is still checking whether they have capacity after a loss"
     );
     let shortage = Shortage {
         domain: FailureDomain::Provider,
@@ -631,7 +631,7 @@ fn what_a_member_reported_before_its_api_server_hung_does_not_count() {
             "{:?} {}: {}",
             condition.status, condition.reason, condition.message
         ),
-        "False ControlPlaneDown: beta-1: the API server there answers nothing: what runs goes on, and how it is, is not known"
+        "False ControlPlaneDown: beta-1: the member's API server does not respond: the workload keeps running, and its state is unknown"
     );
     let beta = owned
         .hosts
@@ -645,6 +645,6 @@ fn what_a_member_reported_before_its_api_server_hung_does_not_count() {
     assert!(
         status.placements[1]
             .message
-            .starts_with("its owner drains this member")
+            .starts_with("the member is being drained")
     );
 }

@@ -26,11 +26,11 @@ impl Term<'_> {
         };
         if !all_know(self.leader.ledger(), to).await {
             // The leader decides nothing else while it waits for their answers, so it asks seldom.
-            info!(level = %to, "not all voters say that their builds know this level; asking again later");
+            info!(level = %to, "not all voters report support for this level; retrying later");
             self.next_level = Some((to, now));
             return Ok(());
         }
-        info!(level = %to, "all voters know this level");
+        info!(level = %to, "all voters support this level");
         self.propose(Command::RaiseLevel { to }).await.map(drop)
     }
 }
