@@ -253,7 +253,7 @@ fn the_text_around_the_block_contains_no_times() {
 
 #[test]
 fn every_test_that_the_page_names_exists() {
-    let text = fs::read_to_string(page()).unwrap();
+    let text = fs::read_to_string(page().with_file_name("testing.md")).unwrap();
     let named: Vec<(&str, &str)> = text
         .split("[`")
         .skip(1)
