@@ -50,7 +50,7 @@ pub const VERIFIED: &str = "Verified";
 /// The reason of the `Federation` conditions that fail because this member was revoked.
 pub const REVOKED: &str = "Revoked";
 
-/// One aspect of the state of an object, as last observed.
+/// The latest observation of one aspect of an object's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
