@@ -16,10 +16,9 @@ use tracing_subscriber::{
 
 use crate::settings::LogFormat;
 
-/// All events of the operator from `info`, and of the consensus engine only errors: while a voter is down it warns several times a second,
-/// and the leader says once that a voter does not answer. None of the client library's about a request that failed, which it logs as errors
-/// whoever is at fault: who made the request says what it means.
-const DEFAULT_FILTER: &str = "info,openraft=error,kube_client::client=error,kube_client::client::builder=off,kube_client::client::tls=warn";
+/// `info`, except for noisy libraries. The consensus engine warns several times a second while a voter is down, which the leader logs
+/// once. The backup library logs each step of each copy. The Kubernetes client logs every failed request, whose caller knows its meaning.
+const DEFAULT_FILTER: &str = "info,openraft=error,rustic_core=warn,kube_client::client=error,kube_client::client::builder=off,kube_client::client::tls=warn";
 
 /// Why logging could not be started.
 #[derive(Debug, thiserror::Error)]
