@@ -11,6 +11,7 @@ mod overrides;
 mod placement;
 mod preference;
 mod reference;
+mod selector;
 mod status;
 mod traffic;
 
@@ -19,11 +20,12 @@ pub use data::{CopyState, CopyStatus, DataDriver, DataRules, DataStatus};
 pub use failover::{FailbackRules, FailoverRules, FencedBy, NEVER, OnDisconnect, SurgeWhen};
 pub use overrides::{OverriddenManifests, Override, PatchOperation, PatchOperator};
 pub use placement::{
-    FailureDomain, LabelExpression, LabelOperator, MemberSelector, Placement, PlacementMode,
-    ReplicasAt, Requirements, ScaledObject, Spread, Toleration,
+    FailureDomain, Placement, PlacementMode, ReplicasAt, Requirements, ScaledObject, Spread,
+    Toleration,
 };
 pub use preference::{Division, ImagePreference, Preference, PricePreference, Rebalance, Weight};
 pub use reference::{Reference, ReferenceKind};
+pub use selector::{LabelExpression, LabelOperator, MemberSelector};
 pub use status::{
     Exclusion, FederatedWorkloadStatus, Fencing, PlacementState, PlacementStatus, StandbyStatus,
     Survives,

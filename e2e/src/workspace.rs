@@ -168,3 +168,17 @@ fn remove_abandoned(all: &Path) -> io::Result<()> {
     }
     Ok(())
 }
+
+/// The YAML blocks of all pages in `docs/`.
+pub fn yaml_in_docs() -> io::Result<Vec<String>> {
+    let mut blocks = Vec::new();
+    for entry in fs::read_dir(root().join("docs"))? {
+        let path = entry?.path();
+        if path.is_file() {
+            let page = fs::read_to_string(path)?;
+            let rests = page.split("```yaml\n").skip(1);
+            blocks.extend(rests.filter_map(|it| Some(it.split_once("```")?.0.to_owned())));
+        }
+    }
+    Ok(blocks)
+}

@@ -1,4 +1,4 @@
-//! A real API server accepts the definitions and the examples.
+//! A real API server accepts the definitions, the examples and the YAML in the manual.
 
 use std::fs;
 
@@ -68,6 +68,8 @@ async fn an_api_server_accepts_definitions_and_examples_and_keeps_running_when_l
         "the examples hold {workloads}"
     );
 
+    apply_examples_of_the_manual(&mut fleet).await?;
+
     let refused = fleet.apply_yaml("lubeck", UNCLEAR_COUNT).await;
     let words = refused.err().map(|error| format!("{error:#}"));
     ensure!(
@@ -124,6 +126,52 @@ async fn an_api_server_accepts_definitions_and_examples_and_keeps_running_when_l
         Ok(())
     })
     .await?;
+    Ok(())
+}
+
+/// A YAML block in `docs/` is a whole object, a patch of the `spec` of `examples/web.yaml`, or chart values.
+async fn apply_examples_of_the_manual(fleet: &mut Fleet) -> Result<()> {
+    let directory = WorkDir::create("manual")?;
+    let file = directory.path().join("example.yaml");
+    let path = file.to_string_lossy();
+    let chart = workspace::root().join("charts/hanse");
+    let examples = workspace::yaml_in_docs()?;
+    ensure!(examples.len() > 20, "only {} examples", examples.len());
+    for example in examples {
+        fs::write(&file, &example)?;
+        if example.starts_with("# values.yaml") {
+            let member = "--set=member.name=a,member.owner=b,federation.found=true";
+            let command = [
+                "template",
+                &chart.to_string_lossy(),
+                "--kube-version=1.33",
+                member,
+                "-f",
+                &path,
+            ];
+            fleet
+                .cluster("lubeck")?
+                .helm(&command)
+                .await
+                .context(example)?;
+            continue;
+        }
+        let mut command = if example.starts_with("spec:") {
+            vec![
+                "patch",
+                "fwl/web",
+                "-n",
+                "shop",
+                "--type=merge",
+                "--patch-file",
+            ]
+        } else {
+            vec!["apply", "-f"]
+        };
+        // `kubectl patch` has no `--validate`, and only warns of an unknown field.
+        command.extend([&path, "--dry-run=server", "--warnings-as-errors"]);
+        fleet.kubectl("lubeck", &command).await.context(example)?;
+    }
     Ok(())
 }
 
