@@ -250,22 +250,3 @@ fn the_text_around_the_block_contains_no_times() {
         "times must be in the computed block"
     );
 }
-
-#[test]
-fn every_test_that_the_page_names_exists() {
-    let text = fs::read_to_string(page().with_file_name("testing.md")).unwrap();
-    let named: Vec<(&str, &str)> = text
-        .split("[`")
-        .skip(1)
-        .filter_map(|link| link.split_once(')')?.0.split_once("`]("))
-        .filter(|(_, file)| Path::new(file).extension().is_some_and(|it| it == "rs"))
-        .collect();
-    assert!(named.len() > 20, "{named:?}");
-    for (test, file) in named {
-        let source = fs::read_to_string(page().with_file_name(file)).unwrap();
-        assert!(
-            source.contains(&format!("fn {test}(")),
-            "{file} has no {test}"
-        );
-    }
-}

@@ -257,3 +257,13 @@ fn a_circle_through_a_re_export_is_found() {
     assert_eq!(circles("// use super::A;"), Vec::<String>::new());
     assert_eq!(circles("fn f() { crate::top::A::new() }"), ["a", "b"]);
 }
+
+#[test]
+fn the_recipes_name_files_that_exist() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let page = fs::read_to_string(root.join("CONTRIBUTING.md")).unwrap();
+    let (_, recipes) = page.split_once("## Recipes").unwrap();
+    let mut missing: Vec<_> = recipes.split('`').skip(1).step_by(2).collect();
+    missing.retain(|it| it.contains('/') && !it.contains(' ') && !root.join(it).exists());
+    assert_eq!(missing, Vec::<&str>::new());
+}
