@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     member::TaintEffect,
-    schema::{self, DNS_LABEL_OR_ALL, JURISDICTION, MAX_PRICE},
+    schema::{DNS_LABEL_OR_ALL, JURISDICTION, MAX_PRICE},
 };
 
 /// Reference to a manifest of the workload.

@@ -16,7 +16,7 @@ use crate::{
     clients::insist,
     cluster::author,
     member::SimulatedMember,
-    volumes::NAME,
+    volumes::{GATEWAY, NAME, OPERATORS, id, start_pod},
     world::{GRACE_MS, OWNERS},
 };
 

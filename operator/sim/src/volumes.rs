@@ -30,9 +30,9 @@ pub(crate) const NAME: &str = "single-data";
 /// The name of each member's gateway. Its routes are real, and [`Volumes`] follows them.
 pub const GATEWAY: &str = "gateway";
 
-const OPERATORS: &str = "hanse-system";
+pub(crate) const OPERATORS: &str = "hanse-system";
 
-fn id(store: &Store, kind: &str, namespace: &str, name: &str) -> Id {
+pub(crate) fn id(store: &Store, kind: &str, namespace: &str, name: &str) -> Id {
     Id {
         kind: store.kind("", kind),
         namespace: namespace.to_owned(),
@@ -48,7 +48,7 @@ fn mover_address(workload: &WorkloadKey) -> String {
 }
 
 /// Creates a ready pod, unless it exists.
-fn start_pod(store: &mut Store, pod: &Id, metadata: &Value, address: &str) {
+pub(crate) fn start_pod(store: &mut Store, pod: &Id, metadata: &Value, address: &str) {
     let object = json!({"metadata": metadata, "spec": {"nodeName": "node-1", "containers": []}});
     if store.create(pod, object, &author(false)).is_ok() {
         let conditions = json!([{"type": "Ready", "status": "True"}]);

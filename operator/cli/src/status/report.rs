@@ -6,6 +6,7 @@ use hanse_crds::{
     condition::{COMPLIANT, PLACED, PROTECTED, READY, STALLED, SURVIVABLE},
 };
 use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
 use serde::Serialize;
 
 use super::{

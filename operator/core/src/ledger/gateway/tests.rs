@@ -1,4 +1,5 @@
 use super::*;
+use crate::id::PublicKey;
 
 #[test]
 fn an_address_needs_a_host_and_a_port() {

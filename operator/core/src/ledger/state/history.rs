@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{Basis, State};
 use crate::{
     command::{Command, PlacementChange},
-    id::{Digest, MemberName, WorkloadKey},
+    id::{MemberName, WorkloadKey},
     level::Level,
     reason::Reason,
     workload::Share,

@@ -4,17 +4,15 @@ use serde_json::{Value, json};
 
 use super::{
     Role,
-    driver::{
-        DATA_LABEL, Driver, Probe, Site, TEMPLATE_CLAIM_ANNOTATION, object_at, object_name, prepend,
-    },
+    driver::{DATA_LABEL, Driver, Probe, Site, object_at, object_name, prepend},
 };
 use crate::{
     capacity::thousandths,
     id::WorkloadKey,
     json::Json,
     workload::{
-        LAST_PASSIVE_WAVE, Manifest, STOP_ANNOTATION, WAVE_ANNOTATION, WorkloadSpec, fence_users,
-        references,
+        LAST_PASSIVE_WAVE, Manifest, STOP_ANNOTATION, TEMPLATE_CLAIM_ANNOTATION, WAVE_ANNOTATION,
+        WorkloadSpec, fence_users, references,
     },
 };
 

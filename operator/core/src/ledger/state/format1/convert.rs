@@ -30,7 +30,7 @@ pub(super) fn command(body: &str) -> Option<Command> {
 }
 
 /// The state in a snapshot of format 1.
-pub(in crate::state) fn snapshot(body: &[u8]) -> serde_json::Result<State> {
+pub(in crate::ledger::state) fn snapshot(body: &[u8]) -> serde_json::Result<State> {
     let mut json = serde_json::from_slice(body)?;
     tables(&mut json).ok_or_else(|| {
         serde_json::Error::custom("it has no `timings`, and is not of format 1 either")
