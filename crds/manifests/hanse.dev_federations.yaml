@@ -16,45 +16,45 @@ spec:
   scope: Cluster
   versions:
   - additionalPrinterColumns:
-    - description: The member that plans.
+    - description: The current leader.
       jsonPath: .status.leader
       name: Leader
       type: string
-    - description: Whether decisions can be made.
+    - description: State of the quorum.
       jsonPath: .status.quorum
       name: Quorum
       type: string
-    - description: Members that vote.
+    - description: Number of voting members.
       jsonPath: .status.voterCount
       name: Voters
       type: integer
-    - description: Entries of the ledger seen here.
+    - description: Index of the latest ledger entry seen by this member.
       jsonPath: .status.height
       name: Height
       type: integer
-    - description: This member's part.
+    - description: This member's role in the quorum.
       jsonPath: .status.role
       name: Role
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: This member.
+    - description: Name of this member.
       jsonPath: .status.member
       name: Member
       priority: 1
       type: string
-    - description: Grows with every election.
+    - description: The Raft term.
       jsonPath: .status.term
       name: Term
       priority: 1
       type: integer
-    - description: Milliseconds a member may be silent.
+    - description: Lease duration in milliseconds.
       jsonPath: .status.leaseMilliseconds
       name: Lease
       priority: 1
       type: integer
-    - description: Milliseconds the leader may be silent.
+    - description: Election timeout in milliseconds.
       jsonPath: .status.electionTimeoutMilliseconds
       name: Election
       priority: 1
@@ -67,26 +67,26 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: The federation as seen from this cluster. There is one, named `hanse`; the operator creates and updates it. It has nothing to set.
+        description: The federation as seen from this cluster. A singleton named `hanse`, which the operator creates and updates. It has no configurable fields.
         properties:
           status:
             description: The quorum as seen from this cluster.
             properties:
               checkpoint:
-                description: The newest entry up to which most voters signed the ledger. They sign once a minute if something was decided.
+                description: The latest ledger checkpoint signed by a majority of voters. Voters sign once a minute if there are new decisions.
                 properties:
                   entry:
-                    description: The index of the entry up to which they did.
+                    description: Index of the last entry that the signatures cover.
                     format: int64
                     maximum: 9007199254740991
                     minimum: 0
                     type: integer
                   evidence:
-                    description: What they signed and their signatures, as JSON. `kubectl hanse audit verify` checks it. Whoever keeps it can prove later what the ledger was.
+                    description: The signed statement and its signatures, as JSON. `kubectl hanse audit verify` checks it. Keep it as proof of the ledger's state.
                     maxLength: 16384
                     type: string
                   signers:
-                    description: Who signed.
+                    description: Names of the voters that signed.
                     items:
                       maxLength: 63
                       minLength: 1
@@ -96,7 +96,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   time:
-                    description: The ledger's time then.
+                    description: Ledger time at that entry.
                     format: date-time
                     type: string
                 required:
@@ -106,39 +106,39 @@ spec:
                 - time
                 type: object
               conditions:
-                description: '`Ready`: attached and quorate. `Quorate`: a majority of voters is in contact. `Attached`: this member''s stream to the leader is open. `Configured`: this operator''s flags equal the federation''s timings, and the ledger accepted what was requested here. `Braked`: so many members are silent at once that their replicas are not placed elsewhere before their leases end. `Verified`: what this member is told of the ledger is what most voters signed.'
+                description: 'Conditions of the federation. `Ready`: attached and quorate. `Quorate`: a majority of voters is reachable. `Attached`: this member''s stream to the leader is open. `Configured`: this operator''s flags match the federation''s timings, and the ledger accepted this cluster''s requests. `Braked`: so many members are silent at once that their replicas are not rescheduled before their leases expire. `Verified`: this member''s view of the ledger matches the signed checkpoint.'
                 items:
-                  description: One aspect of the state of an object, as last observed.
+                  description: The latest observation of one aspect of an object's state.
                   properties:
                     lastTransitionTime:
-                      description: When `status` last changed.
+                      description: The last time that `status` changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, as a sentence for people. May be empty.
+                      description: Human-readable details about the status. May be empty.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: The `metadata.generation` this was observed at. If it is older than the object's, the condition is out of date.
+                      description: The `metadata.generation` that the condition was based on. If it is older than the object's, the condition is out of date.
                       format: int64
                       maximum: 9007199254740991
                       minimum: 0
                       type: integer
                     reason:
-                      description: Why, as one CamelCase word for programs.
+                      description: Machine-readable reason for the status, in CamelCase.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
-                      description: 'Whether it holds: `True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What the condition is about, in CamelCase. An object has at most one condition of a type.
+                      description: Type of the condition, in CamelCase. An object has at most one condition of each type.
                       maxLength: 316
                       minLength: 1
                       pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -156,13 +156,13 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               electionTimeoutMilliseconds:
-                description: 'How long the leader may be silent before this member stands for election, in milliseconds. It follows how regularly the leader was heard in the last minutes. Absent: this member leads, or does not vote.'
+                description: Time without contact with the leader before this member starts an election, in milliseconds. Adapts to how regularly the leader was heard in the last minutes. Unset if this member is the leader or does not vote.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
               fencing:
-                description: 'What the promise of `Single` workloads rests on. `Cooperative`: a host stops its copy itself when its lease ends. `None`: there is no such promise.'
+                description: 'Fencing mechanism for `Single` workloads. `Cooperative`: a host stops its own copy when its lease expires. `None`: no at-most-one guarantee.'
                 enum:
                 - None
                 - Cooperative
@@ -174,37 +174,37 @@ spec:
                 pattern: ^[0-9a-f]{64}$
                 type: string
               heartbeatMilliseconds:
-                description: 'How often a member renews its lease, in milliseconds: the same for all members.'
+                description: Interval between lease renewals, in milliseconds. The same for all members.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
               height:
-                description: The index of the newest ledger entry this member has seen applied. While nothing else here changes, it is written every five seconds at most.
+                description: Index of the latest ledger entry that this member has seen applied. Updated at most every five seconds unless another status field changes.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
               id:
-                description: The federation's identity, made when it was founded. Never changes.
+                description: Unique ID of the federation, generated when it was founded. Immutable.
                 maxLength: 64
                 minLength: 1
                 pattern: ^[0-9a-z-]+$
                 type: string
               leader:
-                description: 'The member that leads, as far as this one knows. Absent: none is known.'
+                description: The current leader, as known to this member. Unset if no leader is known.
                 maxLength: 63
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
               leaseMilliseconds:
-                description: 'How long a member may be silent before it is lost, in milliseconds: the same for all members.'
+                description: 'Lease duration in milliseconds: a member that is silent for longer is lost. The same for all members.'
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
               level:
-                description: What builds of the operator of different age have in common. Grows some time after all voters run a newer one.
+                description: Compatibility level shared by the operator versions in use. Increases some time after all voters are upgraded.
                 format: int32
                 maximum: 1000000
                 minimum: 1
@@ -216,28 +216,28 @@ spec:
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
               observedGeneration:
-                description: The `metadata.generation` this status is about.
+                description: The `metadata.generation` that this status was based on.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
               questionKey:
-                description: The public key of age to which `kubectl hanse` encrypts the files of `diff` and `simulate`.
+                description: The age public key to which `kubectl hanse` encrypts the files of `diff` and `simulate`.
                 maxLength: 4096
                 type: string
               quorum:
-                description: '`Healthy`: all voters vote. `Degraded`: a majority does, the others are in `silentVoters`. `Lost`: no majority is in contact, so that nothing can be decided; everything keeps running as last decided, except `Single` workloads, which stop when their host''s lease ends.'
+                description: 'State of the quorum. `Healthy`: all voters are available. `Degraded`: a majority is available; the rest are listed in `silentVoters`. `Lost`: no majority is reachable, so no decisions are made. Workloads keep running as last scheduled, except `Single` workloads, which stop when their host''s lease expires.'
                 enum:
                 - Healthy
                 - Degraded
                 - Lost
                 type: string
               reportedTime:
-                description: When the operator of this cluster last wrote this, which it does every ten seconds at least. If it is older, all that Hanse shows in this cluster may be.
+                description: The last time that this cluster's operator updated this status, which it does at least every ten seconds. If it is older, every Hanse status in this cluster may be stale.
                 format: date-time
                 type: string
               requests:
-                description: The requests to endorse, expel or readmit an owner that lack a majority, at most 64.
+                description: Pending requests to endorse, expel or readmit an owner that have no majority yet. At most 64.
                 items:
                   description: A request on which the owners vote.
                   properties:
@@ -247,7 +247,7 @@ spec:
                       minLength: 1
                       type: string
                     needed:
-                      description: 'How many supporters it needs: a majority of the owners that have a voter.'
+                      description: 'Number of supporters required: a majority of the owners that have a voter.'
                       format: int32
                       maximum: 16
                       minimum: 0
@@ -281,7 +281,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               role:
-                description: 'This operator''s part in the quorum. `Leader`: it plans. `Follower`: it votes. `Candidate`: it hears no leader and asks for votes. `Attached`: it does not vote and keeps a stream to a member that does.'
+                description: 'This operator''s role in the quorum. `Leader`: schedules workloads. `Follower`: votes. `Candidate`: has no contact with a leader and requests votes. `Attached`: does not vote and keeps a stream open to a voter.'
                 enum:
                 - Leader
                 - Follower
@@ -289,7 +289,7 @@ spec:
                 - Attached
                 type: string
               silentVoters:
-                description: 'Those of them that do not vote now, as the leader sees it: their members are lost, or their ledgers do not answer.'
+                description: 'Voters that the leader sees as unavailable: the member is lost, or its ledger replica does not respond.'
                 items:
                   maxLength: 63
                   minLength: 1
@@ -299,26 +299,26 @@ spec:
                 type: array
                 x-kubernetes-list-type: set
               succession:
-                description: 'The entry at which the ledger that this member follows went on without a majority of its voters. Absent: it never did.'
+                description: Index of the entry at which this member's ledger was recovered without a majority of its voters. Unset if it never was.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
               term:
-                description: 'The Raft term: grows with every election.'
+                description: The Raft term. Increases with every election.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
               voterCount:
                 default: 0
-                description: How many they are.
+                description: Number of voting members.
                 format: int32
                 maximum: 16
                 minimum: 0
                 type: integer
               voters:
-                description: The members that vote.
+                description: Names of the voting members.
                 items:
                   maxLength: 63
                   minLength: 1

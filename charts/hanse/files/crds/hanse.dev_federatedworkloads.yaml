@@ -16,40 +16,40 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: Replicas that are ready, over all members.
+    - description: Ready replicas across all members.
       jsonPath: .status.ready
       name: Ready
       type: integer
-    - description: Replicas asked for, over all members.
+    - description: Desired replicas across all members.
       jsonPath: .status.desired
       name: Desired
       type: integer
-    - description: The members it runs in.
+    - description: The members that host the workload.
       jsonPath: .status.hosts
       name: Members
       type: string
-    - description: The largest failure domain whose loss it survives.
+    - description: The largest failure domain whose loss the workload survives.
       jsonPath: .status.survives
       name: Survives
       type: string
-    - description: Grows with every move.
+    - description: Placement epoch. Increases with every move.
       jsonPath: .status.epoch
       name: Epoch
       type: integer
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: The member its last change came from.
+    - description: The member that received the last change.
       jsonPath: .status.home
       name: Home
       priority: 1
       type: string
-    - description: Why it is ready, or is not.
+    - description: Reason of the Ready condition.
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       priority: 1
       type: string
-    - description: The same as a sentence.
+    - description: Message of the Ready condition.
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
       priority: 1
@@ -60,10 +60,10 @@ spec:
         description: A workload that runs in the clusters of a federation and moves when one of them is lost. It can be read and changed in every cluster of its owner.
         properties:
           spec:
-            description: What to run and where. Kubernetes objects as they are, plus a placement.
+            description: 'Desired state of the workload: unmodified Kubernetes manifests and a placement.'
             properties:
               adopt:
-                description: 'What becomes of an object that exists already in a host and was not made for this workload: `Never` (default) leaves it alone and says so, `IfUnchanged` takes it over if applying the manifest changes nothing that anybody set, `Always` takes it over. An object that was taken over is never deleted with the workload.'
+                description: Adoption policy for an object that already exists in a host and was not created for this workload. `Never` (default) leaves the object unchanged and reports it. `IfUnchanged` adopts it if applying the manifest changes no field that is already set. `Always` adopts it. An adopted object is never deleted with the workload.
                 enum:
                 - Never
                 - IfUnchanged
@@ -75,13 +75,13 @@ spec:
                   companions:
                     description: 'In the main workload: its companions, at most 32. An entry counts only if that workload names this one in `main`.'
                     items:
-                      description: One companion of a main workload.
+                      description: A companion of a main workload.
                       properties:
                         awaited:
                           description: Whether a host applies waves above 40 of the main workload only when the companion is ready there.
                           type: boolean
                         workload:
-                          description: The companion.
+                          description: Reference to the companion.
                           properties:
                             name:
                               description: The name of the workload.
@@ -103,7 +103,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   main:
-                    description: 'In a companion: the main workload.'
+                    description: Reference to the main workload. Set only in a companion.
                     properties:
                       name:
                         description: The name of the workload.
@@ -127,7 +127,7 @@ spec:
                 - revision
                 type: object
               conflicts:
-                description: 'What becomes of a field that another field manager has set to another value in a host: `Refuse` (default) leaves it alone and names the field and its manager, `Force` takes it over. What somebody set there with kubectl is corrected in any case.'
+                description: Policy for server-side apply conflicts, where another field manager has set a field to a different value in a host. `Refuse` (default) leaves the field unchanged and reports the field and its manager. `Force` takes ownership of the field. Changes made in the host with kubectl are always reverted.
                 enum:
                 - Refuse
                 - Force
@@ -153,7 +153,7 @@ spec:
                     pattern: ^[0-9]{1,5}[smh]$
                     type: string
                   maxLoss:
-                    description: 'The largest lag at which a copy takes over from a lost primary by itself: at least `interval` plus `10s`. Default: `30s` plus three intervals. An older copy waits for `kubectl hanse accept-loss`.'
+                    description: Maximum lag at which a copy automatically replaces a lost primary; at least `interval` plus `10s`. Defaults to `30s` plus three intervals. An older copy waits for `kubectl hanse accept-loss`.
                     maxLength: 6
                     pattern: ^[0-9]{1,5}[smh]$
                     type: string
@@ -163,25 +163,25 @@ spec:
                       maximum: 9007199254740991
                       minimum: 0
                       type: integer
-                    description: Members whose copy is to be deleted and made again, each with the `epoch` of that copy in `status.data.copies`. At most 32. `kubectl hanse resync` sets it.
+                    description: Members whose copy is to be deleted and recreated, each with the `epoch` of that copy in `status.data.copies`. At most 32. `kubectl hanse resync` sets it.
                     maxProperties: 32
                     type: object
                 required:
                 - driver
                 type: object
               failover:
-                description: When a part of it leaves a member.
+                description: Rules for moving replicas away from a failed member.
                 properties:
                   after:
-                    description: 'How long the part of a member that is lost waits there before it runs elsewhere: `1s` to `24h`, or `Never`. By default it does not wait. For what has its data in one place. While it waits, nothing runs in addition for that member either.'
+                    description: 'Delay before the replicas of a lost member are rescheduled: `1s` to `24h`, or `Never`. Defaults to no delay. Intended for workloads whose data is in a single cluster. During the delay, no surge replicas run for that member either.'
                     maxLength: 6
                     pattern: ^([0-9]{1,5}[smh]|Never)$
                     type: string
                   failback:
-                    description: When what others took over from a member that was lost or drained moves back.
+                    description: Rules for moving replicas back to a member that was lost or drained.
                     properties:
                       after:
-                        description: 'How long that member must be back without a break: `1s` to `24h`, or `Never`; default `10m`. Its part is made ready there first. Only where replicas may run in addition, as for `surge`; nothing else moves back by itself.'
+                        description: 'Time that the member must be continuously available before failback: `1s` to `24h`, or `Never`. Defaults to `10m`. Its replicas become ready there first. Only workloads that qualify for `surge` fail back automatically.'
                         maxLength: 6
                         pattern: ^([0-9]{1,5}[smh]|Never)$
                         type: string
@@ -191,7 +191,7 @@ spec:
                       message: '`after` must be `Never`, or from 1s to 24h'
                       rule: '!has(self.after) || self.after == ''Never'' || (duration(self.after) >= duration(''1s'') && duration(self.after) <= duration(''24h''))'
                   fencing:
-                    description: 'Who stops the copy of mode `Single` when its member''s lease is over. `Operator` (default): the member''s operator, through the API server. `Sidecar`: also a container beside it, which ends the pod''s processes when no operator of the member says that it may run, and lets them start only when one does. The pods then share their process namespace.'
+                    description: 'Component that stops a `Single` workload when its member''s lease expires. `Operator` (default): the member''s operator, through the API server. `Sidecar`: also a sidecar container, which lets the pod''s processes start and run only while an operator of the member confirms that they may. The pods then use a shared process namespace.'
                     enum:
                     - Operator
                     - Sidecar
@@ -200,30 +200,30 @@ spec:
                     description: 'With `fencing: Sidecar`: kill the pods at once when their member''s lease ends, without SIGTERM or a grace period. The workload then starts elsewhere after 10 to 12 s instead of 49 s. Planned moves keep the grace period. Added to a running workload, it shortens the wait from its next planned move on.'
                     type: boolean
                   onDisconnect:
-                    description: 'What a member does with its part when no quorum has answered it for as long as its lease lasts: `KeepRunning` (default) or `Stop`. Others take the part over at about that time, so with `KeepRunning` it may run twice until the member is back. Mode `Single` always stops.'
+                    description: 'Action that a member takes when it has not reached a quorum for the lease duration: `KeepRunning` (default) or `Stop`. Other members take over its replicas at about that time, so with `KeepRunning` they may run twice until the member reconnects. Mode `Single` always stops.'
                     enum:
                     - KeepRunning
                     - Stop
                     type: string
                   standby:
-                    description: 'How many more members have its objects ready and run nothing of it: 0 (default) to 10. What scales has 0 replicas there, a `CronJob` or `Job` is suspended, and a `DaemonSet` or `Pod` is made when it is needed. These members take over first. They keep no room free and pull no images before. Not for mode `Duplicated`, which runs everywhere.'
+                    description: 'Number of standby members, which have the objects applied but run no pods: 0 (default) to 10. In a standby, scalable objects have 0 replicas, a `CronJob` or `Job` is suspended, and a `DaemonSet` or `Pod` is created only when needed. Standbys take over first. They reserve no capacity and do not pre-pull images. Not for mode `Duplicated`, which runs everywhere.'
                     format: int32
                     maximum: 10
                     minimum: 0
                     type: integer
                   surge:
-                    description: 'Whether replicas run elsewhere in addition while a member that has some is silent and not yet lost: `MemberSilent` (default) or `Never`. They go again when it is heard. Only mode `Divided`, and only if the workload consists of built-in kinds other than `StatefulSet`, `DaemonSet` and `PersistentVolumeClaim`, and its jobs and pods have succeeded.'
+                    description: 'Whether extra replicas start elsewhere while a host is silent but not yet lost: `MemberSilent` (default) or `Never`. They are removed when the host responds again. Applies only in mode `Divided`, and only if the workload consists of built-in kinds other than `StatefulSet`, `DaemonSet` and `PersistentVolumeClaim`, and its Jobs and Pods have succeeded.'
                     enum:
                     - MemberSilent
                     - Never
                     type: string
                   unhealthyAfter:
-                    description: 'How long replicas that were ready and no longer are, or whose pods find no node, stay with their member before they run elsewhere: `1s` to `24h`, or `Never`. Default: `60s`, and `Never` for mode `Single` and where a pod has a claim. They stay if no other member is ready with this version, so that what fails everywhere is not moved around. Mode `Duplicated` moves nothing.'
+                    description: 'Time before replicas that became unready, or whose pods are unschedulable, move to another member: `1s` to `24h`, or `Never`. Defaults to `60s`, or to `Never` in mode `Single` and for pods with a volume claim. Replicas stay if no other member is ready with this version, so a version that fails everywhere is not moved around. Has no effect in mode `Duplicated`.'
                     maxLength: 6
                     pattern: ^([0-9]{1,5}[smh]|Never)$
                     type: string
                   unplaceableAfter:
-                    description: 'How long a member may refuse its part (a port is taken, a quota is used up, its admission says no) before that part moves to a member that takes it: `1s` to `24h`, default `60s`. It stays if something of it runs there and no other member is ready with this version, and if no other member can host it. Mode `Duplicated` moves nothing.'
+                    description: 'Time that a member may refuse its placement (port conflict, exceeded quota, admission denial) before the replicas move to a member that accepts them: `1s` to `24h`. Defaults to `60s`. The placement stays if it is partly running and no other member is ready with this version, or if no other member can host it. Has no effect in mode `Duplicated`.'
                     maxLength: 6
                     pattern: ^[0-9]{1,5}[smh]$
                     type: string
@@ -242,35 +242,35 @@ spec:
                   message: '`fencing` must be `Sidecar` for `hardStop`'
                   rule: '!has(self.hardStop) || !self.hardStop || (has(self.fencing) && self.fencing == ''Sidecar'')'
               health:
-                description: 'When its objects are healthy, where their kinds do not say it: the first rule about an object is the one that counts. At most 16.'
+                description: Custom health checks for objects whose kinds do not report health. The first rule that matches an object applies. At most 16.
                 items:
                   description: |-
-                    When the objects of a kind are healthy, as expressions of CEL about `object`, which is such an object as its host has it.
+                    A health check for objects of a kind, as CEL expressions over `object`, the live object in its host.
 
-                    A custom object is judged by these instead of by its conditions; a kind of Kubernetes itself must be ready by its own rule as well. In a loop such as `object.status.nodes.all(it, it.ready)` only the variable of the loop may be used.
+                    For a custom resource, the rule replaces its conditions. A built-in kind must also pass its built-in readiness check. Inside a macro such as `object.status.nodes.all(it, it.ready)`, only the loop variable may be used.
                   properties:
                     failed:
-                      description: True once it will not become ready without a change.
+                      description: CEL expression that is true once the object cannot become ready without a change.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     kind:
-                      description: Their kind, for example `Database`.
+                      description: Kind of the objects to check, for example `Database`.
                       maxLength: 63
                       minLength: 1
                       type: string
                     message:
-                      description: 'A text that says how it is doing while it is not ready: `object.status.reason`.'
+                      description: CEL expression for the status message while the object is not ready, such as `object.status.reason`.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     name:
-                      description: 'Their `metadata.name`. Absent: all of that kind.'
+                      description: The `metadata.name` of the object to check. Defaults to all objects of the kind.
                       maxLength: 253
                       minLength: 1
                       type: string
                     ready:
-                      description: 'True while such an object is ready: `object.status.phase == ''Running''`. What cannot be told yet, such as a field that is not there, is not true.'
+                      description: CEL expression that is true while the object is ready, such as `object.status.phase == 'Running'`. An expression that cannot be evaluated yet, for example because a field is missing, is not true.
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -282,9 +282,9 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               manifests:
-                description: The Kubernetes objects to create in every host, 1 to 256. They are applied in waves by their kind, and within a wave in this order; the annotation `hanse.dev/wave` puts one into another wave. Only the replicas that a host runs, and what `overrides` says, are changed on the way.
+                description: Kubernetes objects to create in every host, 1 to 256. They are applied in waves by kind, and in list order within a wave. The annotation `hanse.dev/wave` assigns an object to another wave. Hanse changes only the replica count for each host and the fields that `overrides` sets.
                 items:
-                  description: A Kubernetes object with `apiVersion`, `kind` and `metadata.name`. Its namespace is that of the workload and must be absent or the same.
+                  description: A Kubernetes object with `apiVersion`, `kind` and `metadata.name`. Its namespace must be unset or equal to the namespace of the workload.
                   type: object
                   x-kubernetes-embedded-resource: true
                   x-kubernetes-preserve-unknown-fields: true
@@ -298,48 +298,48 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               overrides:
-                description: What of the manifests is different in some members, applied in this order, each to the result of those before it. At most 32.
+                description: Per-member changes to the manifests, applied in list order, each to the result of the previous override. At most 32.
                 items:
                   description: |-
-                    A change of some manifests in some members. `imageRegistry` comes first, then `merge`, then `patch`; at least one is needed.
+                    A change to selected manifests in selected members. `imageRegistry` is applied first, then `merge`, then `patch`; at least one is required.
 
-                    None of them changes which object it is, its namespace, how many replicas it has, or annotations of `hanse.dev/`. In values of `merge` and `patch`, `$(member:KEY)` stands for the value of a label of the member, those like `hanse.dev/region` included; a member without that label refuses its part.
+                    An override cannot change an object's identity, namespace, replica count or `hanse.dev/` annotations. In the values of `merge` and `patch`, `$(member:KEY)` expands to the value of a member label, including built-in labels such as `hanse.dev/region`. A member without that label refuses the placement.
                   properties:
                     imageRegistry:
-                      description: 'Where the images of containers and init containers come from instead of their own registry: `HOST`, `HOST:PORT` or either with a path. `ghcr.io/acme/web:1` becomes `HOST/acme/web:1`, and `nginx` becomes `HOST/nginx`.'
+                      description: 'Replacement registry for the images of containers and init containers: `HOST` or `HOST:PORT`, with an optional path. `ghcr.io/acme/web:1` becomes `HOST/acme/web:1`, and `nginx` becomes `HOST/nginx`.'
                       maxLength: 253
                       minLength: 1
                       pattern: ^[A-Za-z0-9]([A-Za-z0-9.:/_-]*[A-Za-z0-9])?$
                       type: string
                     manifests:
-                      description: 'Which manifests are changed. Absent: all.'
+                      description: Selects the manifests to change. Defaults to all manifests.
                       properties:
                         kind:
-                          description: 'Their kind, for example `Deployment`. Absent: any.'
+                          description: Kind to match, for example `Deployment`. Defaults to any kind.
                           maxLength: 63
                           minLength: 1
                           type: string
                         name:
-                          description: 'Their `metadata.name`. Absent: any.'
+                          description: The `metadata.name` to match. Defaults to any name.
                           maxLength: 253
                           minLength: 1
                           type: string
                       type: object
                     members:
-                      description: 'What a member must be for it to be changed there. Absent: it is in every member.'
+                      description: Label selector for the members that the override applies to. Defaults to all members.
                       properties:
                         matchExpressions:
-                          description: What else must hold of its labels. At most 16.
+                          description: Label selector requirements, all of which must match. At most 16.
                           items:
-                            description: A condition on one label of a member.
+                            description: A label selector requirement.
                             properties:
                               key:
-                                description: The label.
+                                description: The label key that the requirement applies to.
                                 maxLength: 317
                                 minLength: 1
                                 type: string
                               operator:
-                                description: '`In`: it is there with one of `values`. `NotIn`: it is absent or has another value. `Exists`: it is there. `DoesNotExist`: it is absent.'
+                                description: '`In`: the label''s value is in `values`. `NotIn`: the label is absent or its value is not in `values`. `Exists`: the label is present. `DoesNotExist`: the label is absent.'
                                 enum:
                                 - In
                                 - NotIn
@@ -347,7 +347,7 @@ spec:
                                 - DoesNotExist
                                 type: string
                               values:
-                                description: At most 64.
+                                description: Label values for `In` and `NotIn`. At most 64.
                                 items:
                                   maxLength: 63
                                   type: string
@@ -370,7 +370,7 @@ spec:
                             maxLength: 63
                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                             type: string
-                          description: Labels the member must have, every one with exactly this value. At most 64.
+                          description: Labels that the member must have, with exactly these values. At most 64.
                           maxProperties: 64
                           type: object
                           x-kubernetes-validations:
@@ -378,20 +378,20 @@ spec:
                             rule: self.all(key, size(key) > 0 && size(key) <= 317)
                       type: object
                     merge:
-                      description: 'Fields with their values, laid over the manifest as a JSON merge patch does: objects are merged, anything else is replaced, lists too. Remove fields with `patch`: a `null` in here is dropped when the object is stored.'
+                      description: 'JSON merge patch for the manifest: objects are merged; all other values, including lists, are replaced. Use `patch` to remove fields, because a `null` here is dropped when the object is stored.'
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     patch:
-                      description: Operations of a JSON patch, at most 64.
+                      description: JSON patch operations, at most 64.
                       items:
-                        description: One operation of a JSON patch (RFC 6902).
+                        description: A JSON patch operation (RFC 6902).
                         properties:
                           from:
-                            description: 'For `move`: where it was.'
+                            description: JSON pointer to the source field of a `move`.
                             maxLength: 1024
                             type: string
                           op:
-                            description: What is done. A `test` that fails makes the whole override fail.
+                            description: The operation to perform. A failed `test` fails the whole override.
                             enum:
                             - add
                             - remove
@@ -400,11 +400,11 @@ spec:
                             - test
                             type: string
                           path:
-                            description: Which field, as a JSON pointer, for example `/spec/template/spec/containers/0/image`; `~1` stands for `/` in a name.
+                            description: JSON pointer to the target field, for example `/spec/template/spec/containers/0/image`. `~1` escapes `/` in a name.
                             maxLength: 1024
                             type: string
                           value:
-                            description: 'For `add`, `replace` and `test`: the value. Not `null`, which is dropped when the object is stored.'
+                            description: Value for `add`, `replace` and `test`. Cannot be `null`, which is dropped when the object is stored.
                             x-kubernetes-preserve-unknown-fields: true
                         required:
                         - op
@@ -412,7 +412,7 @@ spec:
                         type: object
                         x-kubernetes-validations:
                         - fieldPath: .from
-                          message: '`from` must be there for ''move'', and only there'
+                          message: '`from` must be set for ''move'', and only for ''move'''
                           rule: (self.op == 'move') == has(self.from)
                       maxItems: 64
                       minItems: 1
@@ -428,10 +428,10 @@ spec:
               placement:
                 default:
                   mode: Divided
-                description: How many replicas to run and in which members. Without it the workload's own replicas are divided over all members that may host it.
+                description: Replica count and scheduling constraints. By default, the replicas in the manifests are divided among all eligible members.
                 properties:
                   apart:
-                    description: '`FederatedWorkload`s of this namespace from which it keeps away: it begins in no member that runs one of them, and moves elsewhere if one comes. At most 8.'
+                    description: 'Anti-affinity: names of `FederatedWorkload`s in this namespace, at most 8. This workload is not scheduled to a member that runs any of them, and moves away if any of them arrives.'
                     items:
                       maxLength: 253
                       minLength: 1
@@ -440,14 +440,14 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   divide:
-                    description: '`Evenly` (default): members without a `weight` get equally many replicas. `ByCapacity`: replicas that are added are shared out in proportion to how many each member has room for. `ByPreference`: in proportion to how well each meets `prefer`, which has weights, so that the best get most of them and not all. Only with mode `Divided`, without `spread` and without any `weight`.'
+                    description: 'Strategy for dividing replicas. `Evenly` (default): members without a `weight` get equal shares. `ByCapacity`: new replicas are divided in proportion to each member''s free capacity. `ByPreference`: in proportion to each member''s score on the weighted `prefer` rules, so the best members get most replicas but not all. Only in mode `Divided`, without `spread` and without any `weight`.'
                     enum:
                     - Evenly
                     - ByCapacity
                     - ByPreference
                     type: string
                   domicile:
-                    description: 'The jurisdictions this workload may be in, such as `EU` or `CH`, with all that is part of them: `DE` is in `EU`, `US-CA` in `US`. A member in another one, or in none, never hosts it, not even when all others are lost. Absent: anywhere.'
+                    description: 'Jurisdictions that this workload may run in, such as `EU` or `CH`, including their subdivisions: `DE` is in `EU`, `US-CA` in `US`. A member in another jurisdiction, or in none, is excluded even if all other members are lost. Defaults to anywhere.'
                     items:
                       maxLength: 32
                       minLength: 1
@@ -457,27 +457,27 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   maxPrice:
-                    description: 'The most that an hour of one replica may cost, in millionths of the federation''s currency, by the `spec.prices` of a member and by what one pod of each manifest requests. A pod that requests no `cpu` or `memory` counts with 100m and 200Mi. A member that costs more, or has no prices, never hosts it. Absent: any price.'
+                    description: Maximum hourly price of one replica, in millionths of the federation's currency, computed from the member's `spec.prices` and the requests of one pod of each manifest. A pod without `cpu` or `memory` requests counts as 100m and 200Mi. Members that cost more, or have no prices, are excluded. Defaults to no limit.
                     format: int64
                     maximum: 1000000000000
                     minimum: 0
                     type: integer
                   mode:
                     default: Divided
-                    description: '`Divided` (default): the replicas are shared out over the hosts. `Duplicated`: every host runs all of them. `Single`: one copy in one host, and never two at the same time.'
+                    description: 'Placement mode. `Divided` (default): the replicas are divided among the hosts. `Duplicated`: every host runs all replicas. `Single`: one copy in one host, never two at the same time.'
                     enum:
                     - Divided
                     - Duplicated
                     - Single
                     type: string
                   movesPerHour:
-                    description: 'How many replicas may move within an hour because of `rebalance` and `rebalanceUntil`, 1 to 100000. Absent: any number.'
+                    description: Maximum number of replicas that `rebalance` and `rebalanceUntil` may move per hour, 1 to 100000. Defaults to no limit.
                     format: int32
                     maximum: 100000
                     minimum: 1
                     type: integer
                   owners:
-                    description: 'The other owners that may host this workload, and so read its Secrets. `[]`: own clusters only. `*`: any owner that grants it, and with Secrets any such owner that is endorsed. Absent: the chart value `placement.defaultOwners`, or else `*`.'
+                    description: 'Other owners that may host this workload, and so read its Secrets. `[]`: own clusters only. `*`: any owner with a matching grant; with Secrets, that owner must also be endorsed. Defaults to the chart value `placement.defaultOwners`, or else `*`.'
                     items:
                       maxLength: 40
                       minLength: 1
@@ -487,30 +487,30 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   prefer:
-                    description: 'Which members it goes to first, at most 4 rules; the first that tells two members apart decides, unless they have weights. The next best get what these have no room for. Nothing that runs moves because of it, and `spread` comes before it. Absent: it is shared out evenly.'
+                    description: Scheduling preferences, at most 4. Without weights, the first rule that distinguishes two members decides. Replicas that do not fit in the preferred members go to the next best. Preferences do not move running replicas, and `spread` takes precedence. By default, replicas are divided evenly.
                     items:
-                      description: Which members come before others.
+                      description: A scheduling preference that ranks members.
                       properties:
                         images:
-                          description: 'Instead of `members`: `Present`, those whose nodes have its images come before those that would pull them first. A member that is never full does not say which it has.'
+                          description: Alternative to `members`. `Present` prefers members whose nodes already have the workload's images. A member with unlimited capacity does not report its images.
                           enum:
                           - Present
                           type: string
                         members:
-                          description: Those that meet this come before those that do not.
+                          description: Prefers members that match this label selector.
                           properties:
                             matchExpressions:
-                              description: What else must hold of its labels. At most 16.
+                              description: Label selector requirements, all of which must match. At most 16.
                               items:
-                                description: A condition on one label of a member.
+                                description: A label selector requirement.
                                 properties:
                                   key:
-                                    description: The label.
+                                    description: The label key that the requirement applies to.
                                     maxLength: 317
                                     minLength: 1
                                     type: string
                                   operator:
-                                    description: '`In`: it is there with one of `values`. `NotIn`: it is absent or has another value. `Exists`: it is there. `DoesNotExist`: it is absent.'
+                                    description: '`In`: the label''s value is in `values`. `NotIn`: the label is absent or its value is not in `values`. `Exists`: the label is present. `DoesNotExist`: the label is absent.'
                                     enum:
                                     - In
                                     - NotIn
@@ -518,7 +518,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
-                                    description: At most 64.
+                                    description: Label values for `In` and `NotIn`. At most 64.
                                     items:
                                       maxLength: 63
                                       type: string
@@ -541,7 +541,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                 type: string
-                              description: Labels the member must have, every one with exactly this value. At most 64.
+                              description: Labels that the member must have, with exactly these values. At most 64.
                               maxProperties: 64
                               type: object
                               x-kubernetes-validations:
@@ -549,12 +549,12 @@ spec:
                                 rule: self.all(key, size(key) > 0 && size(key) <= 317)
                           type: object
                         price:
-                          description: 'Instead of `members`: `Lowest`, those where a replica costs less come before those where it costs more, and these before those without prices.'
+                          description: Alternative to `members`. `Lowest` prefers members where a replica costs less. Members without prices rank last.
                           enum:
                           - Lowest
                           type: string
                         weight:
-                          description: 'How much it counts, 1 to 100. With weights all preferences decide together: each counts in full for a member that meets it, and a price or missing images in part. Either all preferences have one or none.'
+                          description: 'Weight of the preference, 1 to 100. Weighted preferences are summed: a member that meets a preference scores its full weight, and a higher price or missing images score a part. Set a weight on all preferences or on none.'
                           format: int32
                           maximum: 100
                           minimum: 1
@@ -570,39 +570,39 @@ spec:
                     - message: either all preferences must have a `weight`, or none
                       rule: self.all(it, has(it.weight)) || self.all(it, !has(it.weight))
                   rebalance:
-                    description: '`Never` (default): nothing that runs moves because another member could run it. `WhenUneven`: members that have none of it, or at least a tenth and two replicas less than their part, get it once they have been there for ten minutes, where that makes it more even, or where `prefer` puts them first. It is ready there before others give it up.'
+                    description: 'Rebalancing policy. `Never` (default): running replicas do not move just because another member could run them. `WhenUneven`: a member that has no replicas, or is at least 10% and two replicas below its share, receives replicas after ten minutes of availability, if that improves the balance or `prefer` ranks it first. New replicas are ready before the old replicas are removed.'
                     enum:
                     - Never
                     - WhenUneven
                     type: string
                   rebalanceUntil:
-                    description: 'Until then it moves as with `rebalance: WhenUneven`, and without the ten minutes. `kubectl hanse rebalance` sets it.'
+                    description: Until this time, rebalance as with `WhenUneven`, without the ten-minute delay. `kubectl hanse rebalance` sets it.
                     format: date-time
                     type: string
                   replicas:
-                    description: 'How many replicas to run, 0 to 100000: in total for `Divided`, in each host for `Duplicated`; at most 1 for `Single`. Absent: every manifest has its own number in `spec.replicas`. With 0 all objects exist and nothing runs. Where several manifests have replicas, any other number needs `scales`.'
+                    description: 'Number of replicas, 0 to 100000: the total for `Divided`, per host for `Duplicated`, at most 1 for `Single`. Defaults to the `spec.replicas` of each manifest. With 0, all objects exist but no pods run. If several manifests have replicas, any other value requires `scales`.'
                     format: int32
                     maximum: 100000
                     minimum: 0
                     type: integer
                   replicasAt:
-                    description: 'How many replicas there are instead from some times on, by the clock of the leader: the entry whose time came last decides. At most 16. Where an autoscaler among the manifests decides how many there are, it is the least. `kubectl scale` changes `replicas`, which does not count then.'
+                    description: Scheduled replica counts, at most 16. The entry whose schedule fired last, by the leader's clock, overrides `replicas`, so `kubectl scale` then has no effect. If the manifests include an autoscaler, the scheduled count is the minimum.
                     items:
-                      description: So many replicas from a time on.
+                      description: A replica count that takes effect on a schedule.
                       properties:
                         replicas:
-                          description: How many replicas, 0 to 100000; at most 1 for mode `Single`.
+                          description: Number of replicas, 0 to 100000; at most 1 in mode `Single`.
                           format: int32
                           maximum: 100000
                           minimum: 0
                           type: integer
                         schedule:
-                          description: 'When: minute, hour, day of the month, month and day of the week, as in a `CronJob`. For example `0 8 * * 1-5`.'
+                          description: 'Schedule in cron format, as in a `CronJob`: minute, hour, day of month, month, day of week. For example `0 8 * * 1-5`.'
                           maxLength: 100
                           minLength: 9
                           type: string
                         timeZone:
-                          description: 'In which time zone, by its name in the IANA database, such as `Europe/Berlin`. Absent: UTC.'
+                          description: IANA time zone name for the schedule, such as `Europe/Berlin`. Defaults to UTC.
                           maxLength: 100
                           minLength: 1
                           type: string
@@ -614,25 +614,25 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   require:
-                    description: 'What a member must be to host this workload. Absent: any member will do.'
+                    description: Requirements that a member must meet to host this workload. Defaults to any member.
                     properties:
                       cel:
-                        description: An expression of CEL that must be true of `member`, which has the fields `name`, `owner`, `provider`, `region`, `jurisdiction`, `labels` and `prices`. For example `member.owner == 'acme' || member.prices.cpu <= 20000`.
+                        description: CEL expression that must be true for `member`, which has the fields `name`, `owner`, `provider`, `region`, `jurisdiction`, `labels` and `prices`. For example `member.owner == 'acme' || member.prices.cpu <= 20000`.
                         maxLength: 1024
                         minLength: 1
                         type: string
                       matchExpressions:
-                        description: What else must hold of its labels. At most 16.
+                        description: Label selector requirements, all of which must match. At most 16.
                         items:
-                          description: A condition on one label of a member.
+                          description: A label selector requirement.
                           properties:
                             key:
-                              description: The label.
+                              description: The label key that the requirement applies to.
                               maxLength: 317
                               minLength: 1
                               type: string
                             operator:
-                              description: '`In`: it is there with one of `values`. `NotIn`: it is absent or has another value. `Exists`: it is there. `DoesNotExist`: it is absent.'
+                              description: '`In`: the label''s value is in `values`. `NotIn`: the label is absent or its value is not in `values`. `Exists`: the label is present. `DoesNotExist`: the label is absent.'
                               enum:
                               - In
                               - NotIn
@@ -640,7 +640,7 @@ spec:
                               - DoesNotExist
                               type: string
                             values:
-                              description: At most 64.
+                              description: Label values for `In` and `NotIn`. At most 64.
                               items:
                                 maxLength: 63
                                 type: string
@@ -663,7 +663,7 @@ spec:
                           maxLength: 63
                           pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           type: string
-                        description: Labels the member must have, every one with exactly this value. At most 64.
+                        description: Labels that the member must have, with exactly these values. At most 64.
                         maxProperties: 64
                         type: object
                         x-kubernetes-validations:
@@ -671,15 +671,15 @@ spec:
                           rule: self.all(key, size(key) > 0 && size(key) <= 317)
                     type: object
                   scales:
-                    description: The manifest that `replicas` is about. Needed where several have replicas; the others keep their own number.
+                    description: The manifest that `replicas` applies to. Required if several manifests have replicas; the others keep their own count.
                     properties:
                       kind:
-                        description: Its kind, for example `Deployment`.
+                        description: Kind of the manifest, for example `Deployment`.
                         maxLength: 63
                         minLength: 1
                         type: string
                       name:
-                        description: Its `metadata.name`.
+                        description: The `metadata.name` of the manifest.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -688,12 +688,12 @@ spec:
                     - name
                     type: object
                   spread:
-                    description: 'In how many failure domains it runs, and how evenly. At most 4 rules. They hold for what runs: replicas move if they have to. What would break a rule is not placed, and `Placed` says so.'
+                    description: Topology spread constraints across failure domains, at most 4. They also apply to running replicas, which move if necessary. Replicas that would violate a constraint are not scheduled, and the condition `Placed` reports it.
                     items:
-                      description: A rule about the failure domains of one kind in which a workload runs.
+                      description: A topology spread constraint for one type of failure domain.
                       properties:
                         by:
-                          description: 'The kind of domains: `Cluster`, `Region` (of one provider), `Provider` or `Owner`. A member whose provider or region is not given is a domain of its own.'
+                          description: 'Type of failure domain: `Cluster`, `Region` (within a provider), `Provider` or `Owner`. A member without a provider or region is its own domain.'
                           enum:
                           - Cluster
                           - Region
@@ -701,24 +701,24 @@ spec:
                           - Owner
                           type: string
                         label:
-                          description: 'Instead of `by`: a label of members; those with the same value are one domain. A member without it is a domain of its own.'
+                          description: Member label key, as an alternative to `by`. Members with the same value form a domain; a member without the label is its own domain.
                           maxLength: 317
                           minLength: 1
                           type: string
                         max:
-                          description: The most domains it runs in, 1 to 100.
+                          description: Maximum number of domains, 1 to 100.
                           format: int32
                           maximum: 100
                           minimum: 1
                           type: integer
                         maxSkew:
-                          description: 'By how many replicas the domains it runs in differ at most, 1 to 100000. Only with mode `Divided`. A domain in which none runs does not count: one that is new, or returns, moves nothing.'
+                          description: Maximum difference in replica count between domains, 1 to 100000. Only in mode `Divided`. Domains without replicas are ignored, so a new or returning domain moves no replicas.
                           format: int32
                           maximum: 100000
                           minimum: 1
                           type: integer
                         min:
-                          description: The fewest domains it runs in, 1 to 100. Replicas move into a domain without any if it runs in fewer.
+                          description: Minimum number of domains, 1 to 100. If the workload runs in fewer, replicas move to an empty domain.
                           format: int32
                           maximum: 100
                           minimum: 1
@@ -736,7 +736,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   survive:
-                    description: 'What it must survive the loss of any one of, and of everything smaller: `Cluster` (default), `Region`, `Provider` or `Owner`. Whether it does is the condition `Survivable`: somebody else may host it then, and enough voters are left to decide so. It moves nothing.'
+                    description: 'Failure domain whose loss the workload must survive, including all smaller domains: `Cluster` (default), `Region`, `Provider` or `Owner`. The condition `Survivable` reports whether, after the loss of any one such domain, another member may host the workload and the remaining voters have a quorum. This field does not move replicas.'
                     enum:
                     - Cluster
                     - Region
@@ -744,7 +744,7 @@ spec:
                     - Owner
                     type: string
                   together:
-                    description: '`FederatedWorkload`s of this namespace beside which it runs: only in members that run all of them. It follows them when they move. At most 8.'
+                    description: 'Affinity: names of `FederatedWorkload`s in this namespace, at most 8. This workload runs only in members that run all of them, and follows them when they move.'
                     items:
                       maxLength: 253
                       minLength: 1
@@ -753,23 +753,23 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   tolerations:
-                    description: Taints of members that do not keep it away. At most 16.
+                    description: Tolerations for member taints. At most 16.
                     items:
-                      description: Taints of members that do not keep a workload away. All parts given must be those of the taint.
+                      description: A toleration for member taints. All specified fields must match the taint.
                       properties:
                         effect:
-                          description: 'Its effect. Absent: any.'
+                          description: Taint effect to match. Defaults to any effect.
                           enum:
                           - NoSchedule
                           - NoExecute
                           type: string
                         key:
-                          description: 'The taint''s key. Absent: any.'
+                          description: Taint key to match. Defaults to any key.
                           maxLength: 317
                           minLength: 1
                           type: string
                         value:
-                          description: 'Its value. Absent: any.'
+                          description: Taint value to match. Defaults to any value.
                           maxLength: 63
                           type: string
                       type: object
@@ -777,31 +777,31 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   weights:
-                    description: How many replicas members get in relation to others, at least, and at most. At most 16 rules; the first that matches a member applies, and without one its weight is 1. Only with mode `Divided` and without `spread`. A new weight moves nothing that runs.
+                    description: Relative weights and minimum and maximum replica counts per member. At most 16 rules. The first matching rule applies; the default weight is 1. Only in mode `Divided` and without `spread`. Changing a weight does not move running replicas.
                     items:
-                      description: How many replicas some members get.
+                      description: Replica weight and limits for selected members.
                       properties:
                         max:
-                          description: None of these members has more of an object. What is more moves, if another member has room for it.
+                          description: Maximum replicas of each object per selected member. Excess replicas move if another member has capacity.
                           format: int32
                           maximum: 100000
                           minimum: 1
                           type: integer
                         members:
-                          description: Which members. A single one has the label `hanse.dev/member`.
+                          description: Label selector for the members. Use the label `hanse.dev/member` to select a single member.
                           properties:
                             matchExpressions:
-                              description: What else must hold of its labels. At most 16.
+                              description: Label selector requirements, all of which must match. At most 16.
                               items:
-                                description: A condition on one label of a member.
+                                description: A label selector requirement.
                                 properties:
                                   key:
-                                    description: The label.
+                                    description: The label key that the requirement applies to.
                                     maxLength: 317
                                     minLength: 1
                                     type: string
                                   operator:
-                                    description: '`In`: it is there with one of `values`. `NotIn`: it is absent or has another value. `Exists`: it is there. `DoesNotExist`: it is absent.'
+                                    description: '`In`: the label''s value is in `values`. `NotIn`: the label is absent or its value is not in `values`. `Exists`: the label is present. `DoesNotExist`: the label is absent.'
                                     enum:
                                     - In
                                     - NotIn
@@ -809,7 +809,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
-                                    description: At most 64.
+                                    description: Label values for `In` and `NotIn`. At most 64.
                                     items:
                                       maxLength: 63
                                       type: string
@@ -832,7 +832,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                 type: string
-                              description: Labels the member must have, every one with exactly this value. At most 64.
+                              description: Labels that the member must have, with exactly these values. At most 64.
                               maxProperties: 64
                               type: object
                               x-kubernetes-validations:
@@ -840,13 +840,13 @@ spec:
                                 rule: self.all(key, size(key) > 0 && size(key) <= 317)
                           type: object
                         min:
-                          description: Each of these members gets so many of each object that is divided before others get more, and gives them up last. What runs elsewhere does not move for it.
+                          description: Minimum replicas of each divided object per selected member. They are assigned first and removed last. Replicas running elsewhere do not move to meet the minimum.
                           format: int32
                           maximum: 100000
                           minimum: 1
                           type: integer
                         weight:
-                          description: 'How many for each that a member of weight 1 gets, 1 to 100. Absent: 1.'
+                          description: Relative weight, 1 to 100. Weight 2 gets twice the replicas of weight 1. Defaults to 1.
                           format: int32
                           maximum: 100
                           minimum: 1
@@ -884,16 +884,16 @@ spec:
                   message: '`prefer` must have weights with `divide: ByPreference`'
                   rule: '!has(self.divide) || self.divide != ''ByPreference'' || (has(self.prefer) && self.prefer.exists(it, has(it.weight)))'
               preemptible:
-                description: Whether replicas may be taken away for a workload of the same owner that has a higher `priority` and room nowhere. They are placed again as soon as there is room. What cannot be divided leaves a member as a whole. Not with mode `Duplicated` or an autoscaler.
+                description: Whether replicas may be preempted for a workload of the same owner that has a higher `priority` and fits nowhere. They are rescheduled as soon as there is capacity. An indivisible workload is evicted from a member as a whole. Not for mode `Duplicated` or with an autoscaler.
                 type: boolean
               priority:
-                description: How important it is among the workloads of its owner, -1000 to 1000, default 0. Where room is short, and when many have to be placed at once, the most important come first. From those that run it takes something away only where they are `preemptible`.
+                description: Priority among the workloads of the same owner, -1000 to 1000. Defaults to 0. Higher priorities are scheduled first when capacity is short or many workloads are pending. Only `preemptible` workloads can be preempted.
                 format: int32
                 maximum: 1000
                 minimum: -1000
                 type: integer
               references:
-                description: Secrets and `ConfigMaps` of this namespace that every host gets a copy of, at most 32. Their values travel encrypted, and the copies follow each change.
+                description: Secrets and `ConfigMaps` in this namespace to copy to every host, at most 32. Values are encrypted in transit, and the copies are updated on every change.
                 items:
                   description: 'An object in the namespace of the workload, with the label `hanse.dev/shareable: "true"`.'
                   properties:
@@ -916,7 +916,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               suspend:
-                description: 'Stops everything that runs, in every host: nothing has replicas and no job starts. All objects stay where they are, and `false` starts everything again in the same hosts.'
+                description: 'Suspends the workload in every host: replicas are scaled to 0 and no job starts. All objects stay in place. Setting it to `false` resumes the workload in the same hosts.'
                 type: boolean
               traffic:
                 description: DNS names that follow the workload from host to host, at most 16.
@@ -934,14 +934,14 @@ spec:
                       type: string
                     policy:
                       default: All
-                      description: 'The healthy hosts in an answer: `All` (default), the `First` by `placement.prefer`, or `Weighted`: one host for each query, drawn by ready replicas.'
+                      description: 'Selects the healthy hosts in a DNS answer: `All` (default), the `First` by `placement.prefer`, or `Weighted`: one random host per query, weighted by ready replicas.'
                       enum:
                       - All
                       - First
                       - Weighted
                       type: string
                     probe:
-                      description: A check of each address by the name servers. A failing address leaves their answers.
+                      description: Health probe that the name servers run against each address. A failing address is removed from their answers.
                       properties:
                         path:
                           description: The path of an HTTP GET, which passes with a status below 400. Without it, a TCP connection passes.
@@ -974,7 +974,7 @@ spec:
                       - name
                       type: object
                     ttl:
-                      description: 'How long resolvers may cache an answer: `1s` to `5m`; default `5s`. A host that the workload leaves keeps its pods for that long.'
+                      description: 'TTL of DNS answers: `1s` to `5m`. Defaults to `5s`. A host that the workload leaves keeps its pods for that long.'
                       maxLength: 6
                       type: string
                   required:
@@ -985,29 +985,29 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               update:
-                description: How edits are carried out.
+                description: Update strategy for changes to the manifests.
                 properties:
                   onImmutable:
                     default: Fail
-                    description: 'What becomes of an object of which an edit changes a field that cannot be changed: `Fail` (default) leaves it as it is and says so, `Recreate` deletes it, with what it runs, and makes it again.'
+                    description: Action when an update changes an immutable field. `Fail` (default) leaves the object unchanged and reports the error. `Recreate` deletes the object, including its pods, and creates it again.
                     enum:
                     - Fail
                     - Recreate
                     type: string
                 type: object
               volumes:
-                description: Whether `PersistentVolumeClaim`s are deleted. `Retain` also overrules the `persistentVolumeClaimRetentionPolicy` of a `StatefulSet`. A host that returns after an outage never deletes a claim.
+                description: Retention policy for `PersistentVolumeClaim`s. `Retain` also overrides the `persistentVolumeClaimRetentionPolicy` of a `StatefulSet`. A host that returns after an outage never deletes a claim.
                 properties:
                   onDelete:
                     default: Delete
-                    description: 'When the workload is deleted: `Delete` (default, as Kubernetes does) or `Retain`.'
+                    description: 'Policy for the claims when the workload is deleted: `Delete` (default, as in Kubernetes) or `Retain`.'
                     enum:
                     - Retain
                     - Delete
                     type: string
                   onMove:
                     default: Retain
-                    description: 'When the workload no longer runs in a member: `Retain` (default) or `Delete`.'
+                    description: 'Policy for the claims in a member that the workload leaves: `Retain` (default) or `Delete`.'
                     enum:
                     - Retain
                     - Delete
@@ -1021,42 +1021,42 @@ spec:
               message: '`scales` must name the manifest that `replicas` is about: several have replicas'
               rule: '!has(self.placement) || !has(self.placement.replicas) || self.placement.replicas == 0 || has(self.placement.scales) || self.manifests.filter(it, (it.kind in [''Deployment'', ''ReplicaSet'', ''StatefulSet''] && it.apiVersion == ''apps/v1'') || (it.kind == ''ReplicationController'' && it.apiVersion == ''v1'')).size() <= 1'
           status:
-            description: Where the workload runs, as the federation last decided and the hosts last reported.
+            description: Observed state of the workload, from the latest scheduling decision and the hosts' latest reports.
             properties:
               conditions:
-                description: '`Ready`: every replica is. `Placed`: every replica has a host. `Compliant`: every host is within the domicile and granted. `Survivable`: it survives the loss of any one member, or of what `placement.survive` says. `Protected`, only with claims or `spec.data`: a failover would keep the data. `Progressing`: hosts are being changed. `Stalled`: nothing will change unless someone acts.'
+                description: 'Conditions of the workload. `Ready`: all replicas are ready. `Placed`: every replica has a host. `Compliant`: every host is within the domicile and has a matching grant. `Survivable`: the workload survives the loss of any one member, or of the domain in `placement.survive`. `Protected` (only with claims or `spec.data`): a failover would keep the data. `Progressing`: a rollout to the hosts is in progress. `Stalled`: no progress is possible without intervention.'
                 items:
-                  description: One aspect of the state of an object, as last observed.
+                  description: The latest observation of one aspect of an object's state.
                   properties:
                     lastTransitionTime:
-                      description: When `status` last changed.
+                      description: The last time that `status` changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, as a sentence for people. May be empty.
+                      description: Human-readable details about the status. May be empty.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: The `metadata.generation` this was observed at. If it is older than the object's, the condition is out of date.
+                      description: The `metadata.generation` that the condition was based on. If it is older than the object's, the condition is out of date.
                       format: int64
                       maximum: 9007199254740991
                       minimum: 0
                       type: integer
                     reason:
-                      description: Why, as one CamelCase word for programs.
+                      description: Machine-readable reason for the status, in CamelCase.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
-                      description: 'Whether it holds: `True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What the condition is about, in CamelCase. An object has at most one condition of a type.
+                      description: Type of the condition, in CamelCase. An object has at most one condition of each type.
                       maxLength: 316
                       minLength: 1
                       pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -1074,7 +1074,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               data:
-                description: The primary and the copies, with `spec.data`.
+                description: State of the primary and its data copies. Set only with `spec.data`.
                 properties:
                   consistency:
                     description: '`Transactional`: a copy is the database at one moment. `Live`: files are read one by one while the application writes, except in the last copy of a planned move.'
@@ -1102,17 +1102,17 @@ spec:
                           minimum: 0
                           type: integer
                         member:
-                          description: The member.
+                          description: Name of the member that holds the copy.
                           maxLength: 63
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
                         message:
-                          description: Why copying fails, or the next step for the user. At most 1024 characters.
+                          description: The replication error, or the next step for the user. At most 1024 characters.
                           maxLength: 1024
                           type: string
                         state:
-                          description: '`Pending`: the first copy is not complete. `Current`: its lag is within `maxLoss`. `Behind`: it is not. `Diverged`: the data of a former primary, kept until `kubectl hanse resync`. `Lost`: the member''s lease has ended.'
+                          description: '`Pending`: the first copy is not complete. `Current`: the lag is within `maxLoss`. `Behind`: the lag exceeds `maxLoss`. `Diverged`: the data of a former primary, kept until `kubectl hanse resync`. `Lost`: the member''s lease has expired.'
                           enum:
                           - Pending
                           - Current
@@ -1149,34 +1149,34 @@ spec:
                 type: object
               desired:
                 default: 0
-                description: Replicas asked for, over all members.
+                description: Total number of desired replicas across all members.
                 format: int32
                 maximum: 100000000
                 minimum: 0
                 type: integer
               epoch:
-                description: The highest epoch of its placements. Grows with every move; what a host applied under a lower one is out of date.
+                description: Highest epoch of the placements. Increases with every move; objects applied under a lower epoch are out of date.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
               excluded:
-                description: 'Why it does not run there: the first three members, by name, that were ruled out for each reason.'
+                description: 'Excluded members: the first three by name for each reason.'
                 items:
-                  description: A member that does not host the workload, and why.
+                  description: A member excluded from hosting the workload, with the reason.
                   properties:
                     member:
-                      description: The member that was ruled out.
+                      description: Name of the excluded member.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     message:
-                      description: What ruled it out, as a sentence for people. At most 512 characters.
+                      description: Human-readable reason for the exclusion. At most 512 characters.
                       maxLength: 512
                       type: string
                     reason:
-                      description: What ruled it out, as one CamelCase word for programs.
+                      description: Machine-readable reason for the exclusion, in CamelCase.
                       maxLength: 128
                       minLength: 1
                       pattern: ^[A-Z][A-Za-z0-9]*$
@@ -1196,18 +1196,18 @@ spec:
                   maximum: 2147483647
                   minimum: 0
                   type: integer
-                description: How many of them for each reason, one CamelCase word.
+                description: Number of excluded members by CamelCase reason.
                 maxProperties: 32
                 type: object
               excludedMembers:
                 default: 0
-                description: How many members were ruled out when hosts were last chosen.
+                description: Number of members excluded in the last scheduling decision.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
                 type: integer
               fencing:
-                description: 'What the promise "never two" of mode `Single` rests on. `Cooperative`: the old host stops its copy itself when its lease ends, before another starts. `None`: no such promise, as in the other modes.'
+                description: 'Fencing mechanism behind the at-most-one guarantee of mode `Single`. `Cooperative`: the old host stops its own copy when its lease expires, before another copy starts. `None`: no guarantee, as in the other modes.'
                 enum:
                 - None
                 - Cooperative
@@ -1218,28 +1218,28 @@ spec:
                 maxLength: 63
                 type: string
               hosts:
-                description: 'The members it runs in, for reading: up to three names, then how many more, such as `eu-1, us-1, ap-1 +2`. Programs read `placements`.'
+                description: 'Human-readable summary of the hosts: up to three names and a count of the rest, such as `eu-1, us-1, ap-1 +2`. Programs should read `placements`.'
                 maxLength: 256
                 type: string
               ledgerGeneration:
-                description: 'The generation of the workload in the ledger: the same in every cluster of its owner, and one more with every accepted change.'
+                description: Generation of the workload in the ledger. The same in every cluster of its owner; increases by one with every accepted change.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
               observedGeneration:
-                description: The `metadata.generation` this status is about. If it is older than the object's, the status is out of date.
+                description: The `metadata.generation` that this status was based on. If it is older than the object's, the status is out of date.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
               placements:
-                description: 'Where it runs: one entry for each member that was given a part of it and has not finished removing it.'
+                description: 'Status per host: an entry for each member that has a placement or is still removing it.'
                 items:
                   description: The part of a workload that one member runs.
                   properties:
                     epoch:
-                      description: 'The epoch of this placement: its fencing token. Only grows.'
+                      description: Epoch of this placement, used as its fencing token. Never decreases.
                       format: int64
                       maximum: 9007199254740991
                       minimum: 0
@@ -1251,7 +1251,7 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     message:
-                      description: Why it is in this state, as the host reports it. At most 1024 characters.
+                      description: Details about the state, as reported by the host. At most 1024 characters.
                       maxLength: 1024
                       type: string
                     owner:
@@ -1261,19 +1261,19 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     ready:
-                      description: Replicas that are ready there.
+                      description: Number of ready replicas in this member.
                       format: int32
                       maximum: 100000
                       minimum: 0
                       type: integer
                     replicas:
-                      description: Replicas this member was given.
+                      description: Number of replicas assigned to this member.
                       format: int32
                       maximum: 100000
                       minimum: 0
                       type: integer
                     state:
-                      description: '`Pending`: decided, not applied yet. `Applied`: the objects exist. `Ready`: and are healthy. `Refused`: the host could not apply one of them. `Failed`: one of them cannot become healthy. `Stopped`: the host has stopped its copy because its lease ended. `Silent`: the member is silent, so that nothing is known of its replicas, and others run as many in addition. `Lost`: the member''s lease has ended. `Removing`: the objects are being deleted.'
+                      description: '`Pending`: scheduled but not yet applied. `Applied`: the objects exist. `Ready`: the objects are healthy. `Refused`: the host could not apply an object. `Failed`: an object cannot become healthy. `Stopped`: the host stopped its copy because its lease expired. `Silent`: the member does not respond, so its replicas are in an unknown state and as many surge replicas run elsewhere. `Lost`: the member''s lease has expired. `Removing`: the objects are being deleted.'
                       enum:
                       - Pending
                       - Applied
@@ -1287,7 +1287,7 @@ spec:
                       - Removing
                       type: string
                     surge:
-                      description: How many of these are in addition to what was asked for, because another member is silent. They go when it is heard again, and stay when it is lost.
+                      description: Number of assigned replicas that are surge replicas for a silent member. They are removed if that member responds again, and kept if it is lost.
                       format: int32
                       maximum: 100000
                       minimum: 0
@@ -1307,13 +1307,13 @@ spec:
                 x-kubernetes-list-type: map
               ready:
                 default: 0
-                description: Replicas that are ready, over all members whose lease holds.
+                description: Total number of ready replicas across all members whose lease is held.
                 format: int32
                 maximum: 100000000
                 minimum: 0
                 type: integer
               secretReaders:
-                description: 'The owners whose clusters can decrypt the Secrets of this workload, at most 1,000. Absent: it has no sealed values.'
+                description: Owners whose clusters can decrypt the Secrets of this workload, at most 1,000. Unset if the workload has no sealed values.
                 items:
                   maxLength: 63
                   minLength: 1
@@ -1322,22 +1322,22 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               standbys:
-                description: The members that have its objects ready without running it, as `spec.failover.standby` asks.
+                description: Standby members, which have the objects applied but run no pods. See `spec.failover.standby`.
                 items:
-                  description: A member that can take the workload over at once.
+                  description: A standby member, which can take over the workload immediately.
                   properties:
                     member:
-                      description: The member that has its objects.
+                      description: Name of the standby member.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     message:
-                      description: Why it is in this state, as the member reports it. At most 1024 characters.
+                      description: Details about the state, as reported by the member. At most 1024 characters.
                       maxLength: 1024
                       type: string
                     state:
-                      description: 'How far it is, in the words of `placements`: `Ready` when every object exists.'
+                      description: State of the standby, with the same values as in `placements`. `Ready` means that every object exists.
                       enum:
                       - Pending
                       - Applied
@@ -1360,7 +1360,7 @@ spec:
                 - member
                 x-kubernetes-list-type: map
               survives:
-                description: 'The largest failure domain of which any one can be lost with everything that was asked for still having a place to run: `Nothing`, `Cluster`, `Region`, `Provider` or `Owner`.'
+                description: 'Largest failure domain whose loss leaves an eligible host for every desired replica: `Nothing`, `Cluster`, `Region`, `Provider` or `Owner`.'
                 enum:
                 - Nothing
                 - Cluster
@@ -1369,12 +1369,12 @@ spec:
                 - Owner
                 type: string
               traffic:
-                description: The answers for the names in `spec.traffic`.
+                description: DNS answers for the names in `spec.traffic`.
                 items:
-                  description: The answer for one host name.
+                  description: The DNS answer for a host name.
                   properties:
                     addresses:
-                      description: The addresses that it resolves to unless a probe fails, at most 64.
+                      description: Addresses that the name resolves to unless a probe fails, at most 64.
                       items:
                         maxLength: 45
                         type: string
@@ -1382,7 +1382,7 @@ spec:
                       type: array
                       x-kubernetes-list-type: atomic
                     host:
-                      description: The name.
+                      description: The DNS name.
                       maxLength: 253
                       type: string
                   required:

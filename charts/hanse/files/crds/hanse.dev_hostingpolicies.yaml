@@ -16,23 +16,23 @@ spec:
   scope: Cluster
   versions:
   - additionalPrinterColumns:
-    - description: Whether the federation plans with it.
+    - description: Whether the grants are recorded in the ledger.
       jsonPath: .status.conditions[?(@.type=="Published")].status
       name: Published
       type: string
-    - description: Workloads of other owners that run here under it.
+    - description: Number of guest workloads that run under the policy.
       jsonPath: .status.hosting
       name: Hosting
       type: integer
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: The owners it lets in.
+    - description: The owners that have a grant.
       jsonPath: .spec.grants[*].owner
       name: Owners
       priority: 1
       type: string
-    - description: Why it is published, or is not.
+    - description: Reason of the Published condition.
       jsonPath: .status.conditions[?(@.type=="Published")].message
       name: Message
       priority: 1
@@ -40,18 +40,18 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: What other owners may run in this cluster. Without a grant nothing of theirs runs here; the owner's own workloads need none. Several policies add up. Deleting a policy ends the workloads that only it had granted.
+        description: Allows other owners to run workloads in this cluster. Their workloads need a grant; the cluster owner's own workloads do not. Policies are additive. Deleting a policy evicts the workloads that no other policy allows.
         properties:
           spec:
-            description: What other owners may run in this cluster.
+            description: Grants that allow other owners to run workloads in this cluster.
             properties:
               grants:
-                description: The grants, 1 to 256, and no more than 256 in all policies of a cluster together. A workload may run here if a single grant covers its owner, its namespace and the kind of every one of its objects; the first that does counts.
+                description: List of grants, 1 to 256, and at most 256 across all policies of a cluster. A workload may run here if a single grant covers its owner, its namespace and the kinds of all its objects. The first matching grant applies.
                 items:
-                  description: What one owner, or every owner, may run here.
+                  description: Permission for an owner, or for all owners, to run workloads in this cluster.
                   properties:
                     annotations:
-                      description: 'The annotation keys that Services, Ingresses, Gateways, routes and service accounts may have, at most 64. A trailing `*` makes a prefix, as in `prometheus.io/*`. `hanse.dev/*` and `helm.sh/*` are always allowed. Absent: all.'
+                      description: Annotation keys allowed on Services, Ingresses, Gateways, routes and service accounts, at most 64. A trailing `*` matches a prefix, as in `prometheus.io/*`. `hanse.dev/*` and `helm.sh/*` are always allowed. Unset allows all.
                       items:
                         maxLength: 317
                         minLength: 1
@@ -62,7 +62,7 @@ spec:
                       x-kubernetes-list-type: set
                     egress:
                       default: Public
-                      description: 'Whom the pods in that namespace may reach, by a `NetworkPolicy`. `Public` (default): one another, DNS, and public addresses, but nothing else in this cluster and its private networks. `Any`: everything. Who may create a `NetworkPolicy` there can allow itself more, so do not grant that kind.'
+                      description: 'Egress allowed from the guest''s namespace, enforced by a `NetworkPolicy`. `Public` (default): pods in the same namespace, DNS and public addresses, but nothing else in this cluster or its private networks. `Any`: unrestricted. A guest that may create a `NetworkPolicy` can widen its own egress, so do not grant that kind.'
                       enum:
                       - Public
                       - Any
@@ -71,7 +71,7 @@ spec:
                       description: 'Whether this cluster''s gateway carries the guest''s connections: its pods here reach its Services in other clusters, and the other way round. Hanse then adds Services and endpoint slices to the guest''s namespace. Needs the chart value `gateway.enabled`.'
                       type: boolean
                     hostnames:
-                      description: 'The host names that Ingresses, Gateways, routes and external-dns annotations may claim, at most 64. `*.example.com` allows all names below `example.com`. A rule without a host name needs `*`. Empty: none. Absent: all.'
+                      description: Host names that Ingresses, Gateways, routes and external-dns annotations may claim, at most 64. `*.example.com` allows all names below `example.com`. A rule without a host name needs `*`. An empty list allows none; unset allows all.
                       items:
                         maxLength: 253
                         minLength: 1
@@ -83,11 +83,11 @@ spec:
                     kinds:
                       description: The kinds of objects that may be created here, 1 to 64.
                       items:
-                        description: One kind of Kubernetes object, in all its versions.
+                        description: A kind of Kubernetes object, in all its versions.
                         properties:
                           group:
                             default: ''
-                            description: 'The API group, such as `apps`. Defaults to the core group, which has no name: that of `Service` and `ConfigMap`.'
+                            description: The API group, such as `apps`. Defaults to the core group (empty string), which contains `Service` and `ConfigMap`.
                             maxLength: 253
                             pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$
                             type: string
@@ -108,37 +108,37 @@ spec:
                       - kind
                       x-kubernetes-list-type: map
                     maxLoadBalancers:
-                      description: 'The most Services of type `LoadBalancer` of each guest owner in this cluster. Absent: no limit.'
+                      description: Maximum number of Services of type `LoadBalancer` per guest owner in this cluster. Defaults to no limit.
                       format: int32
                       maximum: 100000
                       minimum: 0
                       type: integer
                     maxNamespaces:
-                      description: 'The most namespaces of each guest owner that may have workloads in this cluster. A namespace that already has workloads here stays when the limit is lowered. Absent: no limit.'
+                      description: Maximum number of namespaces per guest owner that may have workloads in this cluster. Lowering the limit does not evict a namespace that already has workloads here. Defaults to no limit.
                       format: int32
                       maximum: 100000
                       minimum: 0
                       type: integer
                     maxNodePorts:
-                      description: 'The most node ports of each guest owner in this cluster, including the node ports of load balancers. Absent: no limit.'
+                      description: Maximum number of node ports per guest owner in this cluster, including the node ports of load balancers. Defaults to no limit.
                       format: int32
                       maximum: 100000
                       minimum: 0
                       type: integer
                     name:
-                      description: The name of this grant, unique in its policy; its line in the status has the same. Grants without a name appear there as `grant-1`, `grant-2` and so on.
+                      description: Name of the grant, unique within the policy and used in the status. Unnamed grants appear in the status as `grant-1`, `grant-2` and so on.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     namespace:
-                      description: The namespace of this cluster the objects go to. Defaults to `<owner>--<namespace>`, cut and ended with a hash where that is longer than 63 characters. Only for a grant that names exactly one owner and one namespace, so that two tenants never share one.
+                      description: Target namespace for the objects in this cluster. Defaults to `<owner>--<namespace>`, truncated and suffixed with a hash if longer than 63 characters. Allowed only if the grant names exactly one owner and one namespace, so that two tenants never share a namespace.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     namespaces:
-                      description: The namespaces, as named in that owner's clusters, whose workloads are let in, 1 to 64; or `*` for all of them.
+                      description: Namespaces whose workloads are allowed, as named in that owner's clusters, 1 to 64; or `*` for all namespaces.
                       items:
                         maxLength: 63
                         minLength: 1
@@ -149,26 +149,26 @@ spec:
                       type: array
                       x-kubernetes-list-type: set
                     noticePeriod:
-                      description: How long a workload may run on after this grant is withdrawn or this member is revoked, such as `0s`, `10m` or `24h`. Then its objects are deleted, and its claims stay. Defaults to `60s`.
+                      description: Grace period for running workloads after this grant is withdrawn or this member is revoked, such as `0s`, `10m` or `24h`. Their objects are then deleted; their volume claims are retained. Defaults to `60s`.
                       maxLength: 6
                       pattern: ^[0-9]{1,5}[smh]$
                       type: string
                     owner:
-                      description: The owner that is let in, or `*` for every owner of the federation.
+                      description: The owner that the grant applies to, or `*` for every owner of the federation.
                       maxLength: 63
                       minLength: 1
                       pattern: ^(\*|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
                       type: string
                     podSecurity:
                       default: Restricted
-                      description: 'The pod security level enforced in the namespace that is made for the guest: `Restricted` (default), `Baseline` or `Privileged`. Where `namespace` is set, that namespace keeps the level you gave it.'
+                      description: 'Pod Security Standards level enforced in the namespace created for the guest: `Restricted` (default), `Baseline` or `Privileged`. If `namespace` is set, that namespace keeps its existing level.'
                       enum:
                       - Restricted
                       - Baseline
                       - Privileged
                       type: string
                     priorityClasses:
-                      description: 'The priority classes that pods may name, at most 64. Empty: none. Absent: all. Classes that start with `system-` are never allowed.'
+                      description: Priority classes that pods may use, at most 64. An empty list allows none; unset allows all. `system-*` classes are never allowed.
                       items:
                         maxLength: 253
                         minLength: 1
@@ -182,7 +182,7 @@ spec:
                         maxLength: 32
                         pattern: ^[0-9.]+([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
                         type: string
-                      description: 'What all pods in the namespace that is made for the guest may use together, as in `spec.hard` of a `ResourceQuota`, for example `{requests.cpu: "8", requests.memory: 16Gi, pods: "50"}`. At most 32. Absent: no limit. A container that requests nothing then requests 100m of `cpu` and 200Mi of `memory`.'
+                      description: 'Resource quota of the namespace created for the guest, as in `spec.hard` of a `ResourceQuota`, for example `{requests.cpu: "8", requests.memory: 16Gi, pods: "50"}`. At most 32 entries. Defaults to no limit. With a quota, a container without requests defaults to 100m of `cpu` and 200Mi of `memory`.'
                       maxProperties: 32
                       type: object
                   required:
@@ -205,42 +205,42 @@ spec:
             - grants
             type: object
           status:
-            description: What became of the policy.
+            description: Observed state of the policy.
             properties:
               conditions:
-                description: '`Published`: the ledger has what is granted, and the federation plans with it. What is granted is enforced here whether or not it is published. `Limited`: no grant leaves a limit open; otherwise the message lists the open limits.'
+                description: '`Published`: the grants are recorded in the ledger and used for scheduling. This cluster enforces the grants whether or not they are published. `Limited`: every grant sets every limit; otherwise the message lists the unset limits.'
                 items:
-                  description: One aspect of the state of an object, as last observed.
+                  description: The latest observation of one aspect of an object's state.
                   properties:
                     lastTransitionTime:
-                      description: When `status` last changed.
+                      description: The last time that `status` changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, as a sentence for people. May be empty.
+                      description: Human-readable details about the status. May be empty.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: The `metadata.generation` this was observed at. If it is older than the object's, the condition is out of date.
+                      description: The `metadata.generation` that the condition was based on. If it is older than the object's, the condition is out of date.
                       format: int64
                       maximum: 9007199254740991
                       minimum: 0
                       type: integer
                     reason:
-                      description: Why, as one CamelCase word for programs.
+                      description: Machine-readable reason for the status, in CamelCase.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
-                      description: 'Whether it holds: `True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What the condition is about, in CamelCase. An object has at most one condition of a type.
+                      description: Type of the condition, in CamelCase. An object has at most one condition of each type.
                       maxLength: 316
                       minLength: 1
                       pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -258,13 +258,13 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               grants:
-                description: 'Who uses which grant: one entry for each grant of the policy.'
+                description: Usage of each grant of the policy.
                 items:
-                  description: Who uses one grant.
+                  description: Usage of a grant.
                   properties:
                     hosting:
                       default: 0
-                      description: Workloads that run here under it.
+                      description: Number of workloads that run here under the grant.
                       format: int32
                       maximum: 1000000
                       minimum: 0
@@ -276,7 +276,7 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     workloads:
-                      description: 'Those workloads, as `OWNER/NAMESPACE/NAME`, in alphabetical order: the first 32.'
+                      description: The first 32 workloads that use the grant, in alphabetical order, as `OWNER/NAMESPACE/NAME`.
                       items:
                         maxLength: 382
                         minLength: 1
@@ -294,13 +294,13 @@ spec:
                 x-kubernetes-list-type: map
               hosting:
                 default: 0
-                description: Workloads of other owners that run here under this policy.
+                description: Number of workloads of other owners that run here under this policy.
                 format: int32
                 maximum: 1000000
                 minimum: 0
                 type: integer
               observedGeneration:
-                description: The `metadata.generation` this status is about. If it is older than the object's, the status is out of date.
+                description: The `metadata.generation` that this status was based on. If it is older than the object's, the status is out of date.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0

@@ -16,38 +16,38 @@ spec:
   scope: Cluster
   versions:
   - additionalPrinterColumns:
-    - description: Whether its lease holds.
+    - description: State of the member's lease.
       jsonPath: .status.lease
       name: Ready
       type: string
-    - description: The organisation it belongs to.
+    - description: The organisation that owns the cluster.
       jsonPath: .status.owner
       name: Owner
       type: string
-    - description: Who runs the machines.
+    - description: Infrastructure provider.
       jsonPath: .spec.provider
       name: Provider
       type: string
-    - description: Where the machines are.
+    - description: Region of the cluster.
       jsonPath: .spec.region
       name: Region
       type: string
-    - description: Whose law applies there.
+    - description: Legal jurisdiction.
       jsonPath: .spec.jurisdiction
       name: Jurisdiction
       type: string
-    - description: Its part in the quorum.
+    - description: Role in the quorum.
       jsonPath: .status.role
       name: Role
       type: string
-    - description: Placements it hosts.
+    - description: Number of hosted placements.
       jsonPath: .status.workloads
       name: Workloads
       type: integer
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: Whether it takes new placements.
+    - description: Whether the member accepts new placements.
       jsonPath: .spec.scheduling
       name: Scheduling
       priority: 1
@@ -57,12 +57,12 @@ spec:
       name: Standby
       priority: 1
       type: boolean
-    - description: Where its operator is reached by peers.
+    - description: Peer address of the operator.
       jsonPath: .status.address
       name: Address
       priority: 1
       type: string
-    - description: Version of its operator.
+    - description: Version of the operator.
       jsonPath: .status.version
       name: Version
       priority: 1
@@ -70,13 +70,13 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: One cluster of the federation. The owner of a cluster writes the row of that cluster; all other rows (label `hanse.dev/mirrored`) are copies and read-only.
+        description: A cluster of the federation. The owner of a cluster edits that cluster's own Member; all other Members (label `hanse.dev/mirrored`) are read-only copies.
         properties:
           spec:
-            description: Where this cluster is and what it is called by those who choose hosts.
+            description: Location, labels and scheduling settings of a cluster.
             properties:
               jurisdiction:
-                description: 'Whose law applies there, such as `EU` or `CH`: what a workload''s `domicile` is compared with. Absent: none, so that no workload with a domicile comes here.'
+                description: Legal jurisdiction of the cluster, such as `EU` or `CH`, matched against a workload's `domicile`. If unset, no workload with a domicile is scheduled here.
                 maxLength: 32
                 minLength: 1
                 pattern: ^[A-Z][A-Z0-9-]{0,31}$
@@ -86,13 +86,13 @@ spec:
                   maxLength: 63
                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                   type: string
-                description: Labels that a workload's `require` is compared with. At most 64. Those of `hanse.dev/` are set by the federation.
+                description: Labels matched against a workload's `require`. At most 64. Labels with the prefix `hanse.dev/` are set by the federation.
                 maxProperties: 64
                 type: object
                 x-kubernetes-validations:
                 - message: a key must have 1 to 317 characters
                   rule: self.all(key, size(key) > 0 && size(key) <= 317)
-                - message: 'a key must not start with ''hanse.dev/'': every member has those labels by what it is'
+                - message: 'a key must not start with ''hanse.dev/'': the prefix is reserved for built-in labels'
                   rule: self.all(key, !key.startsWith('hanse.dev/'))
               prices:
                 additionalProperties:
@@ -100,50 +100,50 @@ spec:
                   maximum: 1000000000000
                   minimum: 0
                   type: integer
-                description: 'What an hour of each resource costs here, in millionths of the currency that all members of the federation use: of one core (`cpu`), of one GiB (`memory`, `ephemeral-storage`, `hugepages-2Mi`), of one GiB that leaves the cluster (`egress`), of one piece of anything else, such as `nvidia.com/gpu`. A resource without a price costs nothing. At most 16. Absent: not known, so that no workload with a `maxPrice` comes here.'
+                description: 'Hourly price of each resource, in millionths of the federation''s common currency: per core (`cpu`), per GiB (`memory`, `ephemeral-storage`, `hugepages-2Mi`), per GiB of outbound traffic (`egress`), and per unit of any other resource, such as `nvidia.com/gpu`. A resource without a price is free. At most 16. If unset, prices are unknown and no workload with a `maxPrice` is scheduled here.'
                 maxProperties: 16
                 type: object
                 x-kubernetes-validations:
                 - message: a key must have 1 to 317 characters
                   rule: self.all(key, size(key) > 0 && size(key) <= 317)
               provider:
-                description: 'Who runs the machines, such as `hetzner` or `on-prem`. Members with the same one are taken to fail together. Absent: a provider of its own.'
+                description: Infrastructure provider, such as `hetzner` or `on-prem`. Members with the same provider form a failure domain. If unset, the member is its own provider domain.
                 maxLength: 63
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
                 type: string
               region:
-                description: 'Where the machines are, such as `fsn1`. Members of one provider with the same one are taken to fail together. Absent: a region of its own.'
+                description: Region of the cluster, such as `fsn1`. Members with the same provider and region form a failure domain. If unset, the member is its own region domain.
                 maxLength: 63
                 minLength: 1
                 pattern: ^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
                 type: string
               scheduling:
                 default: Enabled
-                description: '`Enabled` (default): takes placements. `Cordoned`: keeps what it runs and takes nothing new. `Drained`: takes nothing new, and what it runs goes to other members; what no other may host stays.'
+                description: 'Scheduling state. `Enabled` (default): accepts new placements. `Cordoned`: keeps its placements and accepts no new ones. `Drained`: accepts no new placements and moves its workloads to other members, except workloads that no other member may host.'
                 enum:
                 - Enabled
                 - Cordoned
                 - Drained
                 type: string
               taints:
-                description: Marks that keep away workloads without a toleration for them. At most 16.
+                description: Taints that repel workloads without a matching toleration. At most 16.
                 items:
-                  description: A mark that keeps away workloads without a toleration for it.
+                  description: A taint repels workloads that have no matching toleration.
                   properties:
                     effect:
-                      description: '`NoSchedule`: workloads do not come, what runs stays. `NoExecute`: what runs leaves as well, if another member may host it.'
+                      description: 'Effect on workloads that do not tolerate the taint. `NoSchedule`: no new workloads are scheduled; running workloads stay. `NoExecute`: running workloads are also evicted, if another member may host them.'
                       enum:
                       - NoSchedule
                       - NoExecute
                       type: string
                     key:
-                      description: Its name, such as `gpu`.
+                      description: The taint key, such as `gpu`.
                       maxLength: 317
                       minLength: 1
                       type: string
                     value:
-                      description: 'More about it. Absent: nothing.'
+                      description: The taint value. Defaults to empty.
                       maxLength: 63
                       type: string
                   required:
@@ -158,46 +158,46 @@ spec:
                 x-kubernetes-list-type: map
             type: object
           status:
-            description: What the ledger has of this member.
+            description: State of the member, as recorded in the ledger.
             properties:
               address:
-                description: 'Where its operator is reached by peers, as `host:port`. Absent: it only dials out, and so never votes.'
+                description: Peer address of the member's operator, as `host:port`. If unset, the member only connects outbound and never votes.
                 maxLength: 260
                 type: string
               conditions:
-                description: '`Ready`: its lease holds. `Synced`: this row equals the ledger''s description.'
+                description: 'Conditions of the member. `Ready`: its lease is held. `Synced`: this object matches the member''s description in the ledger.'
                 items:
-                  description: One aspect of the state of an object, as last observed.
+                  description: The latest observation of one aspect of an object's state.
                   properties:
                     lastTransitionTime:
-                      description: When `status` last changed.
+                      description: The last time that `status` changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, as a sentence for people. May be empty.
+                      description: Human-readable details about the status. May be empty.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: The `metadata.generation` this was observed at. If it is older than the object's, the condition is out of date.
+                      description: The `metadata.generation` that the condition was based on. If it is older than the object's, the condition is out of date.
                       format: int64
                       maximum: 9007199254740991
                       minimum: 0
                       type: integer
                     reason:
-                      description: Why, as one CamelCase word for programs.
+                      description: Machine-readable reason for the status, in CamelCase.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
-                      description: 'Whether it holds: `True`, `False` or `Unknown`.'
+                      description: 'Status of the condition: `True`, `False` or `Unknown`.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     type:
-                      description: What the condition is about, in CamelCase. An object has at most one condition of a type.
+                      description: Type of the condition, in CamelCase. An object has at most one condition of each type.
                       maxLength: 316
                       minLength: 1
                       pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -215,39 +215,39 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               gateway:
-                description: 'Where other members reach its gateway, as `host:port`, or `OutboundOnly` if the gateway has no address. Absent: no gateway is ready.'
+                description: Address of the member's gateway, as `host:port`, or `OutboundOnly` if the gateway has no address. Unset if no gateway is ready.
                 maxLength: 260
                 type: string
               key:
-                description: 'The member''s Ed25519 public key in hexadecimal: who it is to its peers. The private half never leaves the cluster.'
+                description: The member's Ed25519 public key in hexadecimal, which identifies it to its peers. The private key never leaves the cluster.
                 maxLength: 64
                 pattern: ^[0-9a-f]{64}$
                 type: string
               lease:
-                description: '`Held`: it is heard and runs what it was given. `Lost`: it was not heard for too long and its share runs elsewhere. `Revoked`: it was removed from the federation.'
+                description: 'State of the lease. `Held`: the member sends heartbeats and runs its placements. `Lost`: the lease expired and the member''s replicas run elsewhere. `Revoked`: the member was removed from the federation.'
                 enum:
                 - Held
                 - Lost
                 - Revoked
                 type: string
               leaseEpoch:
-                description: Grows by one each time the lease is granted anew.
+                description: Increases by one each time a new lease is granted.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
                 type: integer
               leaseTransitionTime:
-                description: When `lease` last changed.
+                description: The last time that `lease` changed.
                 format: date-time
                 type: string
               level:
-                description: The newest level that its operator knows. While a voter's is lower than another's, the federation's stays.
+                description: Highest compatibility level that the member's operator supports. The federation's level does not rise while a voter lags behind.
                 format: int32
                 maximum: 1000000
                 minimum: 1
                 type: integer
               observedGeneration:
-                description: The `metadata.generation` this status is about. If it is older than the object's, the status is out of date.
+                description: The `metadata.generation` that this status was based on. If it is older than the object's, the status is out of date.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
@@ -259,7 +259,7 @@ spec:
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
               role:
-                description: 'Its part in the quorum. `Leader` or `Voter`: it votes. `Candidate`: it copies the ledger and will vote once it has caught up. `None`: it does not vote.'
+                description: 'Role in the quorum. `Leader` or `Voter`: votes. `Candidate`: replicates the ledger and votes once it has caught up. `None`: does not vote.'
                 enum:
                 - Leader
                 - Voter
@@ -268,15 +268,15 @@ spec:
                 type: string
               standby:
                 default: false
-                description: Whether another operator of it is ready to act when the active one goes. Without one, an operator that is gone for longer than a lease is a lost cluster.
+                description: Whether a standby operator is ready to take over from the active operator. Without a standby, the member is lost when its operator is down for longer than the lease duration.
                 type: boolean
               version:
-                description: Version of its operator.
+                description: Version of the member's operator.
                 maxLength: 64
                 type: string
               workloads:
                 default: 0
-                description: Placements it hosts.
+                description: Number of placements that the member hosts.
                 format: int32
                 maximum: 1000000
                 minimum: 0
