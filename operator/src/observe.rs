@@ -46,11 +46,11 @@ use crate::{
 mod answered;
 mod capacity;
 mod checkup;
+mod convert;
 mod copy;
 mod definitions;
 mod edit;
 mod editable;
-mod expressions;
 #[cfg(test)]
 pub(crate) mod fixture;
 mod guest_namespaces;
@@ -67,7 +67,6 @@ mod readers;
 mod revocation;
 mod rights;
 mod round;
-mod same;
 mod sealing;
 mod shareable;
 mod spec;

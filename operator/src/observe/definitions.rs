@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{same, spec::spec_of};
+use super::{convert, spec::spec_of};
 use crate::cluster::{watched::Watched, watching};
 
 /// Definitions per page of a list: each may have a schema of a megabyte.
@@ -137,7 +137,7 @@ impl Definitions {
         if domicile != spec.placement.domicile {
             spec.to_mut().placement.domicile = domicile;
         }
-        if let Some(data) = same::read::<DataRules>("data", &spec.data)?.pop() {
+        if let Some(data) = convert::read::<DataRules>("data", &spec.data)?.pop() {
             data.driver
                 .exempt_from_scaling(&mut spec.to_mut().manifests);
         }

@@ -21,6 +21,7 @@ use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    convert::Convert as _,
     level::level,
     problems::{Problem, Problems},
 };
@@ -282,27 +283,13 @@ fn written_scheduling(scheduling: Scheduling) -> hanse_crds::Scheduling {
 }
 
 fn taint(hanse_crds::Taint { key, value, effect }: hanse_crds::Taint) -> Taint {
-    let effect = effect_of(effect);
+    let effect = effect.convert();
     Taint { key, value, effect }
 }
 
 fn written_taint(Taint { key, value, effect }: Taint) -> hanse_crds::Taint {
-    let effect = written_effect(effect);
+    let effect = effect.convert();
     hanse_crds::Taint { key, value, effect }
-}
-
-pub(super) fn effect_of(effect: TaintEffect) -> Effect {
-    match effect {
-        TaintEffect::NoSchedule => Effect::NoSchedule,
-        TaintEffect::NoExecute => Effect::NoExecute,
-    }
-}
-
-pub(super) fn written_effect(effect: Effect) -> TaintEffect {
-    match effect {
-        Effect::NoSchedule => TaintEffect::NoSchedule,
-        Effect::NoExecute => TaintEffect::NoExecute,
-    }
 }
 
 #[cfg(test)]

@@ -22,8 +22,8 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    checkup, definitions::Definitions, hosting_policy::grants_of, member::attributes_of,
-    sealing::Sealing, spec::domain_of,
+    checkup, convert::Convert as _, definitions::Definitions, hosting_policy::grants_of,
+    member::attributes_of, sealing::Sealing,
 };
 use crate::{
     cluster::{
@@ -249,7 +249,7 @@ fn key(owner: &OwnerName, namespace: &str, name: &str) -> Result<WorkloadKey, St
 
 fn loss(Loss { domain, name }: Loss) -> Change {
     Change::Lose {
-        domain: domain_of(domain),
+        domain: domain.convert(),
         name,
     }
 }
