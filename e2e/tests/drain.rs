@@ -150,7 +150,7 @@ async fn what_nobody_else_may_host_stays_and_is_named(fleet: &Fleet) -> Result<(
 
 async fn an_uncordoned_member_takes_placements_again(fleet: &Fleet) -> Result<()> {
     let told = run(fleet, "bergen", &["cordon", "bergen"]).await?;
-    ensure!(told.contains("takes nothing new"), "{told}");
+    ensure!(told.contains("accepts no new ones"), "{told}");
     let message = "{.status.placements[0].message}";
     fleet
         .await_field("lubeck", &HERE, message, "placed for the first time")

@@ -133,7 +133,7 @@ async fn await_no_member(
                 let Some(before) = before else { return Ok(()) };
                 bail!(
                     "this cluster was a member of federation {before}, and the key of that member is lost with its volume: nothing is \
-                     founded. To join that federation again, use an invitation and a new --name. If it is gone for good: \
+                     founded. To join that federation again, use an invitation and a new --name. If it is permanently lost: \
                      kubectl delete federation {}",
                     names::FEDERATION_NAME
                 )

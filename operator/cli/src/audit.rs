@@ -161,15 +161,15 @@ fn since(signed: &SignedCheckpoint, kept: &SignedCheckpoint) -> Result<String, F
     let entry = then.index;
     if now.since != then.since {
         return Err(unverified(&format!(
-            "the ledger went on without a majority of its voters at entry {}: what was decided up to entry {entry}, which you kept, may be missing",
+            "the ledger went on without a majority of its voters at entry {}: decisions up to entry {entry}, which you kept, may be missing",
             now.since
         )));
     }
     Ok(if signed.follows(kept) {
-        format!("\nmost of those who voted at entry {entry}, which you kept, signed it too")
+        format!("\nmost of the voters at entry {entry}, which you kept, signed it too")
     } else {
         format!(
-            "\nmost of those who voted at entry {entry}, which you kept, vote no more: that it follows from there is not shown"
+            "\nmost of the voters at entry {entry}, which you kept, no longer vote: continuity from that entry is not proven"
         )
     })
 }

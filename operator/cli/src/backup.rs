@@ -52,7 +52,7 @@ pub(crate) async fn run(
     let output = container.run(client, namespace, "backup", &[]).await?;
     let ledger = output.answer;
     let (head, _) = Head::read(&ledger).map_err(|error| Failure::Refused {
-        reason: format!("what came out of the container cannot be used: {error}"),
+        reason: format!("the container's output is invalid: {error}"),
     })?;
     let content = if backup.unencrypted {
         ledger
@@ -95,7 +95,7 @@ fn describe(head: &Head) -> String {
             signed.signers().len(),
             signed.checkpoint.voters.len()
         ),
-        None => "which nobody signed, because no majority of the voters answered".to_owned(),
+        None => "unsigned, because no majority of the voters answered".to_owned(),
     };
     let (federation, entry) = (head.federation, head.entry);
     format!("saved the ledger of federation {federation} up to entry {entry}, {signed}")
@@ -118,7 +118,7 @@ mod tests {
         let (head, _) = Head::read(&file).unwrap();
         assert_eq!(
             describe(&head),
-            "saved the ledger of federation 07070707070707070707070707070707 up to entry 1204, which nobody signed, because no majority of \
+            "saved the ledger of federation 07070707070707070707070707070707 up to entry 1204, unsigned, because no majority of \
              the voters answered"
         );
     }

@@ -52,7 +52,7 @@ pub(crate) async fn cordon(
     set(&client, &own.member, Scheduling::Cordoned, own.timeout).await?;
     let member = &own.member;
     streams.answer_line(&format!(
-        "member {member} is cordoned: it keeps what it runs and takes nothing new"
+        "member {member} is cordoned: it keeps its workloads and accepts no new ones"
     ))
 }
 

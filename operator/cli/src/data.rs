@@ -106,7 +106,7 @@ pub(crate) async fn resync(
         _ => "the copy",
     };
     confirm(
-        &format!("Delete {kind} in {member} for good? [y/N] "),
+        &format!("Delete {kind} in {member} permanently? [y/N] "),
         resync.yes,
         streams,
     )?;

@@ -57,7 +57,7 @@ pub(crate) async fn run(
     cordon::set(&client, member, Scheduling::Drained, ANSWER).await?;
     if !drain.wait {
         return streams.answer_line(&format!(
-            "member {member} is being drained: what it runs goes to other members\n\
+            "member {member} is being drained: its workloads move to other members\n\
              To follow it: kubectl hanse drain {member} --wait\n\
              To end it:    kubectl hanse uncordon {member}"
         ));
@@ -146,7 +146,7 @@ impl Wait {
         };
         if drain.scheduling != command::Scheduling::Drained {
             return refused(
-                "the member is no longer to be drained: somebody changed its `spec.scheduling`",
+                "the member is no longer to be drained: its `spec.scheduling` was changed",
             );
         }
         let left = drain.left.iter();

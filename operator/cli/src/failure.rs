@@ -274,7 +274,7 @@ impl Failure {
                 "A member cannot revoke itself: run this against another member's cluster, with --context.".into()
             }
             Self::OtherMember { .. } => {
-                "Its owner decides what it takes: run this against that cluster, with --context. `kubectl hanse members` marks this \
+                "Only its owner can change its scheduling: run this against that cluster, with --context. `kubectl hanse members` marks this \
                  cluster's own member with an asterisk."
                     .into()
             }
@@ -349,7 +349,7 @@ impl Asked {
         };
         let name = role_name(verbs, resources);
         format!(
-            "Missing in your RBAC: verb '{verb}' on '{resource}' {place}. To grant it and what goes with it:\n  \
+            "Missing in your RBAC: verb '{verb}' on '{resource}' {place}. To grant it and the related rights:\n  \
              kubectl{within} create {role} {name} --verb={verbs} --resource={resources}\n  \
              kubectl{within} create {role}binding {name} --{role}={name} --user=YOU"
         )

@@ -171,7 +171,7 @@ async fn answered(maps: &Api<ConfigMap>, name: &str, asking: &Asking) -> Result<
             hint: format!(
                 "Does it run in namespace '{namespace}'? If not, name its namespace with --operator-namespace.\n  \
                  kubectl -n {namespace} get pods --selector app.kubernetes.io/name=hanse\n\
-                 Without a quorum nobody answers: kubectl hanse status"
+                 Without a quorum there is no leader to answer: kubectl hanse status"
             ),
         }),
     }

@@ -84,15 +84,15 @@ fn question(status: &FederationStatus, member: &str, is_own: bool) -> String {
     let what = if is_own {
         let height = status.height.unwrap_or_default();
         format!(
-            "{member} goes on alone, with the ledger as this cluster has it (entry {height}). What was decided after that is lost."
+            "{member} goes on alone, with the ledger as this cluster has it (entry {height}). Later decisions are lost."
         )
     } else {
         format!("This cluster follows the ledger that {member} went on with.")
     };
     format!(
-        "No majority of the voters answers ({}).\n{what}\nWhat the others ran starts elsewhere. If they still run, it runs twice, \
-         also what must not, and the federation is split\nfor good. If one of them can come back, bring it back instead.\n\
-         Are they gone for good? [y/N] ",
+        "No majority of the voters answers ({}).\n{what}\nTheir workloads start elsewhere. If these voters still run, even a Single \
+         runs twice, and the federation is split\npermanently. If one of them can come back, bring it back instead.\n\
+         Are they permanently lost? [y/N] ",
         voters.join(", ")
     )
 }

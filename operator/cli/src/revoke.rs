@@ -85,12 +85,12 @@ fn question(member: &Member, members: &[Member]) -> String {
         String::new()
     } else {
         format!(
-            "It is the last member of {owner}: after that nobody can join as {owner}, and nobody can change or delete its workloads,\n\
+            "It is the last member of {owner}: after that no cluster can join as {owner}, or change or delete its workloads,\n\
              which keep running in other members. If {owner} is to stay, let another of its clusters join first.\n"
         )
     };
     format!(
-        "Member {} of owner {owner} hosts {}. Revoking it removes it from the federation for good: its share of\n\
+        "Member {} of owner {owner} hosts {}. Revoking it removes it from the federation permanently: its share of\n\
          the workloads is moved to other members, and its name and key cannot be used again.\n{last}Revoke it? [y/N] ",
         member.name_any(),
         count(hosted, "workload"),

@@ -41,7 +41,7 @@ pub(super) async fn claim(
         Some(other) if *other != uid && replaces != Some(other) => bail!(
             "member '{}' belongs to another cluster, and this one has a copy of its key: nothing is started here. To make this cluster a \
              member of its own, delete the copied Secret and volume, and join with an invitation and a new --name. If the other cluster is \
-             gone for good and this one takes its place: --replaces-cluster={other}",
+             permanently lost and this cluster replaces it: --replaces-cluster={other}",
             membership.name
         ),
         _ => membership.cluster = Some(uid),

@@ -37,7 +37,7 @@ pub struct Refusals {
 impl Refusals {
     /// Declares their family on `registry`.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let what = "Calls that this operator refused because of who called or what was sent.";
+        let what = "Calls that this operator refused because of the caller or the request.";
         let total = IntCounterVec::new(Opts::new("hanse_refused_calls_total", what), &["code"])?;
         for (_, name) in FAULTS {
             total.with_label_values(&[name]);

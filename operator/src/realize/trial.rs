@@ -60,7 +60,7 @@ impl Host {
         let slice = self.slice().ok_or("it has not joined a federation yet")?;
         let dereferenced = self.dereference(&slice, workload, placement).await;
         let dereferenced = dereferenced
-            .ok_or("it has not read its own policies yet, or does not know who vouches for you")?;
+            .ok_or("it has not read its own policies yet, or cannot verify your cluster yet")?;
         let verified = verify(Dereferenced {
             is_trial: true,
             ..dereferenced

@@ -72,7 +72,7 @@ enum StepError {
     TakeSnapshot(#[from] CutError),
     #[error("failed to add node {0} as a learner: {1}")]
     AddLearner(NodeId, String),
-    #[error("failed to change who votes: {0}")]
+    #[error("failed to change the voters: {0}")]
     ChangeVoters(String),
     #[error("the step took longer than {STEP_TIMEOUT:?}")]
     TimedOut,

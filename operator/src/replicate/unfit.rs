@@ -5,7 +5,7 @@
 pub enum Unfit {
     /// A disk, a memory or the code has a fault.
     #[error(
-        "after entry {after} this replica of the ledger holds something else than those of a majority of the voters: it is set aside, and \
+        "after entry {after} this replica of the ledger differs from the replicas of a majority of the voters: it is set aside, and \
          this member asks for another seat"
     )]
     Differs {

@@ -54,7 +54,7 @@ pub(super) fn verified(assurance: &Assurance, slice: Option<&Slice>, now: &Time)
         (None, Told::AsDecided) => (
             ConditionStatus::True,
             "MostVotersSigned",
-            "what this member is told is what most voters signed".to_owned(),
+            "this member's placements match the checkpoint that most voters signed".to_owned(),
         ),
         (None, Told::OtherMembers) => otherwise("members"),
         (None, Told::OtherAssignment) => otherwise("work for this member"),

@@ -208,7 +208,7 @@ fn missing_endpoint(owned: &OwnedWorkload) -> Option<(&'static str, String)> {
     let remedy = if owned.spec.edition < Level::EDITIONS {
         "the next edit at level 3 brings them together"
     } else {
-        "limit the workload to one member with room for all of it"
+        "limit the workload to one member with room for all its replicas"
     };
     Some((
         "ServiceWithoutEndpoints",

@@ -18,7 +18,7 @@ use crate::{observe::Problem, settings::AskedTimings, uplink::Assurance};
 
 /// Why a member that may follow a ledger does not.
 const SUCCEEDED: &str = "the ledger went on without a majority of its voters, and this cluster follows only if its owner says so: \
-                         if these voters are gone for good, run `kubectl hanse recover";
+                         if these voters are permanently lost, run `kubectl hanse recover";
 
 /// How often the status is written if nothing in it changes, so that whoever reads it knows that there is an operator.
 pub(super) const REPORTS_EVERY: Duration = Duration::from_secs(5);
@@ -28,7 +28,7 @@ const MOST_HELD_BACK: usize = 10;
 
 const QUORUM_LOST: &str = "no leader with a quorum answers this member: everything but `Single` workloads keeps running as last decided, nothing is moved or deleted";
 
-pub(super) const WAS_REVOKED: &str = "this member was revoked, and others have taken over what it ran for them: `Single` workloads have stopped here, guests end \
+pub(super) const WAS_REVOKED: &str = "this member was revoked, and other members have taken over the workloads of its guests: `Single` workloads have stopped here, guests end \
      after their notice, and own workloads run until you delete them; to take part again, delete the operator's volume and Secret, and join under another name";
 
 /// The inputs of the status.
@@ -407,7 +407,7 @@ mod tests {
         assert_eq!(
             text,
             "Succeeded: the ledger went on without a majority of its voters, and this cluster follows only if its owner says \
-             so: if these voters are gone for good, run `kubectl hanse recover acme-1`"
+             so: if these voters are permanently lost, run `kubectl hanse recover acme-1`"
         );
         assert_eq!(quorate.reason, "Succeeded");
     }

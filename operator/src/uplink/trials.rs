@@ -49,7 +49,7 @@ impl Trials {
         let ticket = asked.ticket;
         self.open.insert(ticket);
         let refused = match serde_json::from_slice(&asked.trial) {
-            Err(error) => format!("its operator cannot read what it should try: {error}"),
+            Err(error) => format!("its operator cannot parse the dry run: {error}"),
             Ok(trial) => match self.asked.try_send(AskedTrial { ticket, trial }) {
                 Ok(()) => return Ok(()),
                 Err(_) => "it tries others: ask again in a few seconds".to_owned(),

@@ -112,7 +112,7 @@ impl Membership {
         let Some(address) = self.address_of(own) else {
             return Line::warning(
                 "address",
-                "this member has no peer address, so nobody can dial it",
+                "this member has no peer address, so other members cannot connect to it",
                 "set the chart value `peer.address` if it should vote",
             );
         };

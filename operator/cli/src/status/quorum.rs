@@ -132,7 +132,7 @@ impl FederationRow {
         let silent = self.silent_since.as_ref().map(|since| Finding {
             safety: Safety::Failing,
             message: format!(
-                "the operator of this cluster has reported nothing since {}, and what is shown is from then. Does it run? \
+                "the operator of this cluster has reported nothing since {}, and this status is from then. Does it run? \
                  kubectl get pods -A -l app.kubernetes.io/name=hanse",
                 since.0
             ),
@@ -159,7 +159,7 @@ fn quorum_findings(federation: &FederationRow) -> Vec<Finding> {
             Safety::Failing,
             "the quorum is lost: nothing can be decided. Everything keeps running as last decided, except Single \
              workloads, which stop when their host's lease ends. One more voter that comes back may be enough; if a majority is \
-             gone for good: kubectl hanse recover --help"
+             permanently lost: kubectl hanse recover --help"
                 .to_owned(),
         )),
         Some(Quorum::Healthy | Quorum::Degraded) if voters < VOTERS_TO_SURVIVE_A_LOSS => Some((

@@ -182,7 +182,7 @@ pub struct Heard {
     /// Whether it is silent and the brake prevents a surge for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub held_back: bool,
-    /// Whether its API server answers nothing, though its operator is heard.
+    /// Whether its API server does not respond, though its operator is heard.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub control_plane_down: bool,
     /// How many other operators of it stand by.

@@ -77,7 +77,7 @@ pub enum BackupError {
 )]
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnsignedError {
-    #[error("no majority of the voters answered when this backup was made, so nobody signed it")]
+    #[error("no majority of the voters answered when this backup was made, so it is unsigned")]
     Unsigned,
     #[error(transparent)]
     Checkpoint(#[from] CheckpointError),

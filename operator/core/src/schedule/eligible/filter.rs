@@ -137,7 +137,7 @@ fn not_cordoned(input: &FilterInput<'_>) -> Option<Exclusion> {
         )),
         Scheduling::Drained => Some(Exclusion::new(
             DRAINED,
-            "its owner drains it: what runs there goes to other members",
+            "its owner drains it: its workloads move to other members",
         )),
     }
 }

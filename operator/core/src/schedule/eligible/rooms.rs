@@ -239,7 +239,7 @@ pub(crate) fn objection(room: &Room, least: &[Demands]) -> String {
     }
     let why = match demands.iter().find(|(pod, _)| room.holds(pod) == 0) {
         Some((pod, _)) => room.objection(pod),
-        None => "its nodes do not hold all pods of it at once".to_owned(),
+        None => "its nodes do not hold all of the workload's pods at once".to_owned(),
     };
     format!(
         "it has no room: {why}. If its nodes are added on demand, install it with `capacity: Elastic`"

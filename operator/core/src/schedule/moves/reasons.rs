@@ -96,7 +96,7 @@ pub(crate) fn no_host(context: &WorkloadContext<'_>) -> String {
     });
     if let Some(name) = unresponsive {
         let cause = if view.soft.control_planes_down.contains(name) {
-            "its API server answers nothing"
+            "its API server does not respond"
         } else {
             "it is silent"
         };

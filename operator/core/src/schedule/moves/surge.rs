@@ -173,7 +173,7 @@ pub(crate) fn add(
     let cause = match silent.cloned() {
         Some(member) if view.soft.control_planes_down.contains(&member) => Reason::MemberUnready {
             member,
-            message: "its API server answers nothing".into(),
+            message: "its API server does not respond".into(),
         },
         Some(member) => Reason::MemberSilent { member },
         None => Reason::MemberDrained {

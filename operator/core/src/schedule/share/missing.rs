@@ -70,7 +70,7 @@ pub(crate) fn message(
     {
         "would be more than `placement.weights` allows"
     } else {
-        "have room nowhere"
+        "fit on no member"
     };
     let requests = match context
         .pods

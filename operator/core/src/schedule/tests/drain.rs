@@ -71,7 +71,7 @@ fn a_single_is_begun_and_drained_only_to_where_it_can_start() {
     assert_eq!(federation.step(), "");
     assert_eq!(
         federation.unplaced().as_deref(),
-        Some("acme-1 has room for it, but its API server answers nothing")
+        Some("acme-1 has room for it, but its API server does not respond")
     );
     federation.control_planes_down.clear();
     assert_eq!(federation.step(), "acme-2 - (acme-2 is drained)");
@@ -224,7 +224,7 @@ fn nothing_new_comes_to_a_drained_member_and_what_nobody_else_may_host_stays() {
     let (reason, words) = &named[&"acme-1".parse::<MemberName>().unwrap()];
     assert_eq!(
         format!("{reason}: {words}"),
-        "Drained: its owner drains it: what runs there goes to other members"
+        "Drained: its owner drains it: its workloads move to other members"
     );
 }
 
@@ -245,7 +245,7 @@ fn with_too_little_room_elsewhere_what_runs_stays_and_says_why() {
     assert_eq!(federation.ready(&["acme-1"]).step(), "");
     assert_eq!(
         federation.left("beta-1"),
-        "acme/shop/web stays: 1 of 4 replicas have room nowhere; each asks for cpu 1"
+        "acme/shop/web stays: 1 of 4 replicas fit on no member; each asks for cpu 1"
     );
 }
 

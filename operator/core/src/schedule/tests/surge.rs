@@ -41,7 +41,7 @@ fn the_replicas_of_a_member_without_an_api_server_run_elsewhere_in_addition_for_
         .control_planes_down
         .insert("beta-1".parse().unwrap());
     assert_eq!(federation.step(), "", "not at once");
-    let why = "beta-1 does not keep it ready: its API server answers nothing";
+    let why = "beta-1 does not keep it ready: its API server does not respond";
     assert_eq!(
         federation.silent(&["beta-1"]).step(),
         format!("acme-1 3, 1 more ({why}); gamma-1 3, 1 more ({why})")
