@@ -176,8 +176,17 @@ pub fn yaml_in_docs() -> io::Result<Vec<String>> {
         let path = entry?.path();
         if path.is_file() {
             let page = fs::read_to_string(path)?;
-            let rests = page.split("```yaml\n").skip(1);
-            blocks.extend(rests.filter_map(|it| Some(it.split_once("```")?.0.to_owned())));
+            for rest in page.split("```yaml\n").skip(1) {
+                // A block in a list item is indented.
+                let indent = &rest[..rest.len() - rest.trim_start().len()];
+                let lines = rest.lines().map(|it| it.strip_prefix(indent).unwrap_or(it));
+                blocks.push(
+                    lines
+                        .take_while(|it| *it != "```")
+                        .collect::<Vec<_>>()
+                        .join("\n"),
+                );
+            }
         }
     }
     Ok(blocks)
