@@ -96,7 +96,7 @@ async fn only_nodes_with_graphics_cards_hold_what_asks_for_them(fleet: &Fleet) -
     fleet
         .await_shares("one pod fits one node", &train, &one)
         .await?;
-    let why = "1 of 2 replicas fit on no member; each asks for nvidia.com/gpu 2";
+    let why = "1 of 2 replicas have room nowhere; each asks for nvidia.com/gpu 2";
     fleet.await_field("bergen", &train, PLACED, why).await?;
     equip(fleet, "lubeck-2", "nvidia.com/gpu", "2").await?;
     let both = [("riga", 1), ("lubeck", 1)];
@@ -188,7 +188,7 @@ async fn a_more_important_workload_gets_the_place_of_one_that_may_be_preempted(
     let yields = json!({"spec": {"priority": -1, "preemptible": true}});
     fleet.patch_workload("bergen", &web, &yields).await?;
     fleet.await_ready("bergen", more.name, NAMESPACE).await?;
-    let why = "1 of 7 replicas fit on no member; each asks for cpu 10";
+    let why = "1 of 7 replicas have room nowhere; each asks for cpu 10";
     fleet.await_field("bergen", &web, PLACED, why).await?;
     let note = "it made room for amber/shop/more";
     await_condition("an Event says for whom", SOON, async || {
@@ -234,10 +234,10 @@ async fn what_fits_nowhere_after_a_loss_is_said_and_runs_as_soon_as_it_fits(
     fleet: &mut Fleet,
 ) -> Result<()> {
     let web = named("web");
-    let why = "would not survive the loss of any one cluster: without member 'bergen' 3 of 7 replicas fit on no member";
+    let why = "would not survive the loss of any one cluster: without member 'bergen' 3 of 7 replicas have room nowhere";
     fleet.await_field("bergen", &web, SURVIVABLE, why).await?;
     fleet.kill("riga").await?;
-    let why = "3 of 7 replicas fit on no member; each asks for cpu 10";
+    let why = "3 of 7 replicas have room nowhere; each asks for cpu 10";
     fleet.await_field("bergen", &web, PLACED, why).await?;
     let reason = "{.status.conditions[?(@.type=='Placed')].reason}";
     fleet
@@ -250,7 +250,7 @@ async fn what_fits_nowhere_after_a_loss_is_said_and_runs_as_soon_as_it_fits(
     fleet
         .await_shares("a larger node takes two over", &web, &shares)
         .await?;
-    let why = "1 of 7 replicas fit on no member; each asks for cpu 10";
+    let why = "1 of 7 replicas have room nowhere; each asks for cpu 10";
     fleet.await_field("bergen", &web, PLACED, why).await
 }
 

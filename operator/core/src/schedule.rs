@@ -1,5 +1,7 @@
 //! The planner: the number of replicas of each workload on each member.
 //!
+//! A *share* is a count of replicas for each object. A *placement* is a member's share in the ledger. A *row* of a plan changes a placement.
+//!
 //! Each part answers one question, and imports only from the parts above it:
 //!
 //! | part | question |

@@ -283,7 +283,7 @@ pub struct WorkloadSpec {
     /// How important it is among the workloads of its owner.
     #[serde(default, skip_serializing_if = "is_default")]
     pub priority: i32,
-    /// Whether replicas of it may be taken away for workloads of the same owner that are more important and fit on no member.
+    /// Whether replicas of it may be taken away for workloads of the same owner that are more important and have room nowhere.
     #[serde(default, skip_serializing_if = "is_default")]
     pub preemptible: bool,
     /// When its objects are healthy, where their kinds do not say it.

@@ -68,7 +68,7 @@ pub struct Planner {
 }
 
 impl Planner {
-    /// The rows for one or more `Assign` commands, in the order in which to commit them: replacements for lost members first.
+    /// The rows for one or more `Assign` commands, in the order in which to commit them: failovers and preemptions first.
     pub fn plan(&mut self, state: &State, soft: SoftState<'_>) -> Vec<PlacementChange> {
         let mut due = self.sync(state, &soft);
         due.append(&mut self.pending);
@@ -97,7 +97,7 @@ impl Planner {
             queue.extend(preempted.map(|row| self.turn(&row.workload)));
             changes.extend(rows);
             // Later workloads that wait for room now have less of it.
-            if !has_used_room && self.rooms.is_filled() {
+            if !has_used_room && self.rooms.is_used_by_plan() {
                 has_used_room = true;
                 let waiting = self.waiting_for_room.iter().map(|key| self.turn(key));
                 queue.extend(waiting.filter(|later| *later > turn));

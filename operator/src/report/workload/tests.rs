@@ -483,7 +483,7 @@ fn that_it_survives_a_loss_is_said_once_there_is_known_to_be_room_and_then_holds
         domain: FailureDomain::Provider,
         gap: Gap::NoRoom {
             without: "provider 'p'".to_owned(),
-            missing: "2 of 6 replicas fit on no member".to_owned(),
+            missing: "2 of 6 replicas have room nowhere".to_owned(),
         },
     };
     let short = OwnedWorkload {
@@ -506,7 +506,7 @@ fn that_it_survives_a_loss_is_said_once_there_is_known_to_be_room_and_then_holds
     assert_eq!(
         words(&told(30, &strict, &enough)),
         "Some(Region) False NoRoom: would not survive the loss of any one provider, only of any one region: without \
-         provider 'p' 2 of 6 replicas fit on no member"
+         provider 'p' 2 of 6 replicas have room nowhere"
     );
 }
 

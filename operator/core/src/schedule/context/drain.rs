@@ -17,6 +17,9 @@ pub(crate) fn may_leave(
     workload: &Workload,
     counts: &Share,
 ) -> bool {
+    if view.drained.is_empty() {
+        return true;
+    }
     let (drained, others): (Vec<_>, Vec<_>) = view
         .state
         .placements

@@ -30,7 +30,7 @@ impl Condition {
         };
         match expression.holds(subject) {
             Ok(true) => None,
-            Ok(false) => Some("`placement.require.cel` is false for it".to_owned()),
+            Ok(false) => Some("`placement.require.cel` is not true of it".to_owned()),
             Err(error) => Some(error),
         }
     }

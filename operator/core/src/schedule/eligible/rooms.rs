@@ -189,7 +189,7 @@ impl Rooms {
     }
 
     /// Whether the current plan has made any room smaller.
-    pub(crate) fn is_filled(&self) -> bool {
+    pub(crate) fn is_used_by_plan(&self) -> bool {
         !self.planned.is_empty()
     }
 

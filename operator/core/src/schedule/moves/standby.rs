@@ -48,7 +48,7 @@ pub(crate) fn wanted(context: &WorkloadContext<'_>) -> usize {
     usize::try_from(context.workload.spec.failover.standby).unwrap_or(usize::MAX)
 }
 
-/// The row that makes a member a standby, or ends that.
+/// The row that makes a member a standby, or ends that. Neither has a share; `prepared` tells them apart.
 pub(crate) fn row(
     context: &WorkloadContext<'_>,
     name: &MemberName,

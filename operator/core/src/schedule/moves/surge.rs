@@ -1,6 +1,6 @@
 //! Extra replicas while a member is away: silent, or drained by its owner.
 //!
-//! The away member keeps its row: a silent member may be healthy, and a drained member serves until its replacements do. The other
+//! The away member keeps its placement: a silent member may be healthy, and a drained member serves until its replacements do. The other
 //! members are planned as if it were lost, and their additional replicas are their surge. When the lease ends or the drain completes, the
 //! normal plan finds the replicas in place. When the member is heard again or uncordoned, the surge ends.
 
@@ -24,7 +24,7 @@ use crate::{
 /// The most surge replicas in the federation. Beyond it, a failover waits for the end of the lease, and a drain waits for its turn.
 const MOST_REPLICAS: u32 = 2_000;
 
-/// The part of the budget that is reserved for silent members. Drains and failbacks start no surge below it.
+/// Drains and failbacks start no surge once only this much of the budget is left, so that silent members can still be covered.
 const KEPT_FOR_SILENT: u32 = MOST_REPLICAS / 2;
 
 /// The surge replicas in the ledger, by workload.
@@ -94,7 +94,7 @@ impl SurgeBudget {
         std::mem::take(&mut self.waits_for_room)
     }
 
-    /// Subtracts `replicas`. Returns false if fewer are left.
+    /// Subtracts `replicas`. Returns false if fewer are left, or if the budget [is spent](Self::is_spent).
     pub(crate) fn spend(&mut self, replicas: u32, for_silent: bool) -> bool {
         if replicas > 0 && (replicas > self.left || self.is_spent(for_silent)) {
             self.refused = true;
@@ -140,7 +140,7 @@ pub(crate) fn basis(context: &WorkloadContext<'_>) -> Shares {
     if is_short { with_surges(context) } else { base }
 }
 
-/// The current shares with their surges. A lost member's surge does not count: it may never have started.
+/// The current shares with their surges. An awaited lost member's surge does not count: it may never have started.
 fn with_surges(context: &WorkloadContext<'_>) -> Shares {
     let shares = context.placed.iter().map(|(name, row)| {
         let share = if context.awaits(name) {

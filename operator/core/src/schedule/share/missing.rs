@@ -70,7 +70,7 @@ pub(crate) fn message(
     {
         "would be more than `placement.weights` allows"
     } else {
-        "fit on no member"
+        "have room nowhere"
     };
     let requests = match context
         .pods
@@ -94,7 +94,7 @@ pub(crate) fn still_running(context: &WorkloadContext<'_>, target: &ScaleTarget)
     rows.map(|(_, row)| row.share.of(target)).max().unwrap_or(0)
 }
 
-/// Whether a host is excluded, yet alive and not failing with its share.
+/// Whether a filter excludes a host that still has its lease, and that neither refuses its share nor fails to keep it ready.
 fn still_runs(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     context.view.holds_lease(name)
         && context.verdicts.excluded.contains_key(name)

@@ -105,7 +105,7 @@ fn a_member_gets_no_more_than_quotas_leave_in_the_namespace_that_the_workload_ha
     );
     assert_eq!(
         federation.unplaced().unwrap(),
-        "2 of 5 replicas fit on no member; each asks for cpu 1"
+        "2 of 5 replicas have room nowhere; each asks for cpu 1"
     );
     assert_eq!(
         federation.full(),
@@ -148,7 +148,7 @@ fn a_member_that_has_room_for_one_object_gets_replicas_of_it_though_it_has_none_
     assert_eq!(federation.shares()["acme-2"], 3);
     assert_eq!(
         federation.unplaced().unwrap(),
-        "1 of 1 replicas of Deployment.apps/index fit on no member; each asks for cpu 8"
+        "1 of 1 replicas of Deployment.apps/index have room nowhere; each asks for cpu 8"
     );
 }
 
@@ -201,7 +201,7 @@ fn what_has_no_room_anywhere_is_said_and_placed_as_soon_as_it_fits() {
     );
     assert_eq!(
         federation.unplaced().unwrap(),
-        "2 of 5 replicas fit on no member; each asks for cpu 1"
+        "2 of 5 replicas have room nowhere; each asks for cpu 1"
     );
     federation.report("acme-1", 4, true);
     assert_eq!(federation.step(), "acme-1 3 (the workload changed)");
@@ -277,7 +277,7 @@ fn the_share_of_a_lost_member_goes_where_there_is_room_and_the_rest_stays_its_ow
     );
     assert_eq!(
         federation.unplaced().unwrap(),
-        "1 of 6 replicas fit on no member; each asks for cpu 1"
+        "1 of 6 replicas have room nowhere; each asks for cpu 1"
     );
     assert_eq!(federation.step(), "");
     federation.report("acme-3", 1, true);

@@ -245,7 +245,7 @@ fn with_too_little_room_elsewhere_what_runs_stays_and_says_why() {
     assert_eq!(federation.ready(&["acme-1"]).step(), "");
     assert_eq!(
         federation.left("beta-1"),
-        "acme/shop/web stays: 1 of 4 replicas fit on no member; each asks for cpu 1"
+        "acme/shop/web stays: 1 of 4 replicas have room nowhere; each asks for cpu 1"
     );
 }
 

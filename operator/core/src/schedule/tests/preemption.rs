@@ -65,7 +65,7 @@ fn the_least_important_workload_that_may_be_preempted_makes_as_much_room_as_is_n
     let (unplaced, _) = found(&federation.planner)[&BATCH.parse().unwrap()].clone();
     assert_eq!(
         unplaced.unwrap(),
-        "3 of 4 replicas fit on no member; each asks for cpu 1"
+        "3 of 4 replicas have room nowhere; each asks for cpu 1"
     );
 }
 

@@ -134,7 +134,7 @@ fn who_has_room_alone_and_not_with_all_that_a_domain_ran_is_short_of_it() {
     of_three(&mut federation, "acme/shop/b");
     federation.step();
     let short = |missing: u32| {
-        let missing = format!("{missing} of 3 replicas fit on no member; each asks for cpu 1");
+        let missing = format!("{missing} of 3 replicas have room nowhere; each asks for cpu 1");
         format!("owner: without owner 'acme' {missing}")
     };
     assert_eq!(
