@@ -11,11 +11,11 @@ use hanse_core::{
     id::MemberName,
     level::Level,
     price::{Price, Prices},
-    selector::{Effect, Taint},
+    selector::Taint,
     slice::Slice,
     state::Outcome,
 };
-use hanse_crds::{Member, MemberSpec, TaintEffect};
+use hanse_crds::{Member, MemberSpec};
 use kube::Api;
 use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
@@ -294,6 +294,8 @@ fn written_taint(Taint { key, value, effect }: Taint) -> hanse_crds::Taint {
 
 #[cfg(test)]
 mod tests {
+    use hanse_core::selector::Effect;
+
     use super::*;
     use crate::observe::fixture::slice;
 

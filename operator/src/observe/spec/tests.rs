@@ -3,8 +3,12 @@
 use std::collections::BTreeSet;
 
 use hanse_core::{
+    domain::FailureDomain,
     selector::{Effect, Expression, Operator},
-    workload::Spread,
+    workload::{
+        Adopt, Conflicts, Division, FencedBy, Mode, OnDisconnect, OnImmutable, Rebalance, Spread,
+        SurgeWhen, VolumePolicy,
+    },
 };
 use serde_json::json;
 
