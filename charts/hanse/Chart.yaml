@@ -33,6 +33,11 @@ annotations:
       name: federations.hanse.dev
       displayName: Federation
       description: The quorum as seen from this cluster.
+    - kind: Inspection
+      version: v1alpha1
+      name: inspections.hanse.dev
+      displayName: Inspection
+      description: A request of the plugin for the pods, logs or Events of a workload in one host.
   artifacthub.io/crdsExamples: |
     - apiVersion: hanse.dev/v1alpha1
       kind: FederatedWorkload

@@ -6,6 +6,7 @@
 //! | [`member`] | [`Member`] | cluster | own row: the cluster's owner; other rows are mirrored |
 //! | [`policy`] | [`HostingPolicy`] | cluster | the owner of the cluster that hosts |
 //! | [`federation`] | [`Federation`] | cluster, one | the operator |
+//! | [`inspection`] | [`Inspection`] | namespaced | the plugin |
 //!
 //! Beside the kinds: [`condition`] (what every status has in common), [`names`] (labels, annotations and other fixed names
 //! the operator and the CLI agree on) and [`manifest`] (the definitions as YAML, as committed in `manifests/`).
@@ -27,6 +28,7 @@
 
 pub mod condition;
 pub mod federation;
+pub mod inspection;
 pub mod manifest;
 pub mod member;
 pub mod names;
@@ -39,13 +41,14 @@ pub use condition::{Condition, ConditionStatus, set_condition};
 pub use federation::{
     Checkpoint, Federation, FederationRole, FederationSpec, FederationStatus, OwnerRequest, Quorum,
 };
+pub use inspection::{Inspection, InspectionSpec, InspectionStatus};
 pub use manifest::{Manifest, all, manifest_yaml, manifests};
 pub use member::{
     Lease, Member, MemberRole, MemberSpec, MemberStatus, Scheduling, Taint, TaintEffect,
 };
 pub use policy::{
     Egress, Grant, GrantStatus, GrantedKind, HostingPolicy, HostingPolicySpec, HostingPolicyStatus,
-    PodSecurity,
+    PodSecurity, Visibility,
 };
 pub use question::{Loss, Question};
 pub use workload::{

@@ -13,7 +13,9 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 use kube::CustomResourceExt;
 use serde_yaml::Value;
 
-use crate::{FederatedWorkload, Federation, HostingPolicy, Member, schema::MAX_SAFE_INTEGER};
+use crate::{
+    FederatedWorkload, Federation, HostingPolicy, Inspection, Member, schema::MAX_SAFE_INTEGER,
+};
 
 /// The first line of every definition: a warning against editing it by hand.
 const HEADER: &str =
@@ -36,6 +38,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         Member::crd(),
         HostingPolicy::crd(),
         Federation::crd(),
+        Inspection::crd(),
     ]
     .into_iter()
     .map(as_installed)

@@ -133,6 +133,10 @@ pub struct Grant {
     /// way round. Hanse then adds Services and endpoint slices to the guest's namespace. Needs the chart value `gateway.enabled`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gateway: bool,
+    /// Information that the guest may read about its workloads here with `kubectl hanse`. `Logs` (default): logs, pods and Events.
+    /// `Pods`: pods with their node names, and Events. `None`: nothing. Of several grants for one namespace, the lowest value applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub visibility: Option<Visibility>,
     /// Maximum number of namespaces per guest owner that may have workloads in this cluster. Lowering the limit does not
     /// evict a namespace that already has workloads here. Defaults to no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -292,4 +296,15 @@ pub struct HostingPolicyStatus {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// Information that a guest may read about its workloads in a host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum Visibility {
+    /// No pods, Events or logs.
+    None,
+    /// Pods and Events.
+    Pods,
+    /// Logs, pods and Events.
+    Logs,
 }

@@ -77,6 +77,7 @@ fn the_stream_holds_every_definition_once_in_a_fixed_order() {
         "members",
         "hostingpolicies",
         "federations",
+        "inspections",
     ]
     .map(|plural| format!("{plural}.hanse.dev"));
     assert_eq!(names, expected);

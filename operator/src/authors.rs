@@ -71,7 +71,12 @@ impl Authors {
         (certified != Err(Uncertified::Unanswered)).then(|| certified.is_ok())
     }
 
-    async fn certify_key(&self, owner: &OwnerName, key: PublicKey) -> Result<(), Uncertified> {
+    /// Checks with most voters that `key` speaks for `owner`, unless this member knows that already.
+    pub(crate) async fn certify_key(
+        &self,
+        owner: &OwnerName,
+        key: PublicKey,
+    ) -> Result<(), Uncertified> {
         let is_known = || self.membership.look(|it| it.owners.know(owner, &key));
         if is_known() {
             return Ok(());

@@ -14,6 +14,7 @@
 //! | [`timings`] | this cluster's `Federation` with the annotation `hanse.dev/timings` | `SetTimings` |
 //! | [`invitations`] | `Secret`s through which the CLI asks for an invitation | `Invite` |
 //! | [`questions`] | `ConfigMap`s through which the CLI asks why and what if | nothing |
+//! | [`inspections`] | `Inspection`s through which the CLI reads pods and logs in hosts | nothing |
 //! | [`capacity`] | `Node`s and `Pod`s | nothing: it reports how much this cluster can still run |
 //!
 //! Each module compares what the API server has with what the ledger has and proposes the difference; none keeps
@@ -55,6 +56,7 @@ mod editable;
 pub(crate) mod fixture;
 mod guest_namespaces;
 pub(crate) mod hosting_policy;
+mod inspections;
 mod invitations;
 mod kinds;
 mod level;
@@ -161,6 +163,7 @@ pub async fn run(
         revocation::run(uplink, &local.members, &problems.members, stop),
         timings::run(cluster, uplink, &local.federations, &problems.timings, stop),
         invitations::run(cluster, uplink, stop),
+        Box::pin(inspections::run(cluster, uplink, stop)),
         questions::run(cluster, uplink, given.peers, &definitions, &sealing, stop),
     );
 }

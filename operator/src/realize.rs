@@ -26,6 +26,7 @@
 //! - [`fences`]: keeps the fences of running pods when the operator is upgraded.
 //! - [`strays`]: asks about what runs here by decisions that a ledger lacks.
 //! - [`findings`]: what a round finds that is not as it should be. [`contest`]: what others change again and again.
+//! - [`inspect`]: the pods, Events and logs of a workload, for its owner.
 //! - [`trial`]: what would change here if something else of a workload were placed.
 //! - [`pods`]: why the pods of a workload do not start. [`pod_lists`]: the pods of a namespace, listed once for all workloads.
 //! - [`metrics`]: the metrics of this module.
@@ -59,6 +60,7 @@ mod guest;
 mod host;
 mod immutable;
 mod injected;
+mod inspect;
 mod inventory;
 mod live;
 mod marked;

@@ -16,8 +16,8 @@ use hanse_core::{
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::cipher::AgeKey;
-use self::cipher::{MAX_PLAIN_BYTES, seal_to};
+use self::cipher::MAX_PLAIN_BYTES;
+pub(crate) use self::cipher::{AgeKey, seal_to};
 use crate::{environment::Entropy, replicate::witness::OwnMember as _, uplink::Uplink};
 
 mod cipher;

@@ -27,6 +27,7 @@ mod feed;
 mod founding;
 mod heartbeats;
 mod hosts;
+mod inspections;
 mod leader;
 mod leader_state;
 mod lookups;

@@ -14,8 +14,12 @@ rules:
   - apiGroups: [hanse.dev]
     resources: [hostingpolicies]
     verbs: [get, list, watch]
+  # The plugin creates these to read pods and logs in other members.
   - apiGroups: [hanse.dev]
-    resources: [federatedworkloads/status, members/status, federations/status, hostingpolicies/status]
+    resources: [inspections]
+    verbs: [list, watch, delete]
+  - apiGroups: [hanse.dev]
+    resources: [federatedworkloads/status, members/status, federations/status, hostingpolicies/status, inspections/status]
     verbs: [get, update, patch]
   - apiGroups: [hanse.dev]
     resources: [federatedworkloads/finalizers]
@@ -66,6 +70,13 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
+  # To follow the owner references from a pod to its workload.
+  - apiGroups: [apps]
+    resources: [daemonsets, deployments, replicasets, statefulsets]
+    verbs: [list]
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [list]
   # Why a pod is not created.
   - apiGroups: [""]
     resources: [events]
@@ -128,6 +139,10 @@ metadata:
   labels:
     {{- include "hanse.labels" . | nindent 4 }}
 rules:
+  # For `kubectl hanse logs`. The operator can read logs only in the namespaces of workloads.
+  - apiGroups: [""]
+    resources: [pods/log]
+    verbs: [get]
   {{- if .Values.rbac.operators }}
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [rolebindings, roles]

@@ -6,8 +6,8 @@ use k8s_openapi::jiff::Timestamp;
 
 use crate::{
     audit, backup, check, completion, connect, cordon, data, diff, drain, explain,
-    failure::Failure, history, invite, members, outages, output::Streams, rebalance, recover,
-    restore, revoke, rotate_key, simulate, status, vote, wrap,
+    failure::Failure, history, invite, logs, members, outages, output::Streams, pods, rebalance,
+    recover, restore, revoke, rotate_key, simulate, status, vote, wrap,
 };
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, \
@@ -35,6 +35,9 @@ enum Command {
     Status(status::Status),
     Check(check::Check),
     Members(members::Members),
+    Pods(pods::Pods),
+    Logs(logs::Logs),
+    Events(pods::Events),
     Explain(explain::Explain),
     History(history::History),
     Outages(outages::Outages),
@@ -83,6 +86,9 @@ impl Arguments {
             Command::Check(check) => check::run(client, of_operator, &check, streams).await,
             Command::Completion(asked) => completion::run(Self::command(), &asked, streams),
             Command::Members(members) => members::run(client, &members, streams).await,
+            Command::Pods(asked) => pods::pods(client, usual, &asked, streams).await,
+            Command::Logs(asked) => logs::run(client, usual, &asked, streams).await,
+            Command::Events(asked) => pods::events(client, usual, &asked, streams).await,
             Command::Explain(explain) => explain::run(client, usual, &explain, streams).await,
             Command::History(history) => history::run(client, usual, &history, streams).await,
             Command::Outages(outages) => outages::run(client, &outages, streams).await,
@@ -134,6 +140,7 @@ mod tests {
         insta::assert_snapshot!("help_status", help(&["status"]));
         insta::assert_snapshot!("help_invite", help(&["invite"]));
         insta::assert_snapshot!("help_revoke", help(&["revoke"]));
+        insta::assert_snapshot!("help_logs", help(&["logs"]));
         insta::assert_snapshot!("help_explain", help(&["explain"]));
         insta::assert_snapshot!("help_history", help(&["history"]));
         insta::assert_snapshot!("help_simulate", help(&["simulate"]));

@@ -123,6 +123,10 @@ pub(crate) enum Failure {
         #[source]
         source: io::Error,
     },
+    #[error("{} did not answer", prose::count(*hosts, "host"))]
+    Unanswered { hosts: usize },
+    #[error("no container has such a log: `kubectl hanse pods` lists the pods")]
+    NoLogs,
     #[error("interrupted")]
     Interrupted,
 }
@@ -200,6 +204,14 @@ impl Asked {
 }
 
 impl Failure {
+    /// Whether the API server may answer the same request later.
+    pub(crate) fn may_pass(&self) -> bool {
+        matches!(
+            self,
+            Self::Reach { .. } | Self::TimedOut { .. } | Self::Request { .. }
+        )
+    }
+
     /// 124 as `timeout(1)` has it, 130 as shells have it.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
@@ -223,6 +235,8 @@ impl Failure {
             | Self::WouldFail { .. }
             | Self::Differs { .. }
             | Self::NoWorkload { .. }
+            | Self::Unanswered { .. }
+            | Self::NoLogs
             | Self::ReadFile { .. }
             | Self::WriteFile { .. }
             | Self::Encrypt { .. }
@@ -293,7 +307,7 @@ impl Failure {
             | Self::Unverified { .. }
             | Self::Confirm { .. }
             | Self::Data { .. }
-            | Self::Declined
+            | Self::Unanswered { .. } | Self::NoLogs | Self::Declined
             | Self::Request { .. }
             | Self::Write { .. }
             | Self::Interrupted => return None,
@@ -327,7 +341,9 @@ impl Asked {
         } = self;
         let (verbs, resources) = match (*verb, *resource) {
             // An invitation is asked for by a Secret, and a question by a ConfigMap.
-            (_, "secrets" | "configmaps") => ("create,list,watch,delete", *resource),
+            (_, "secrets" | "configmaps" | "inspections.hanse.dev") => {
+                ("create,list,watch,delete", *resource)
+            }
             // A WebSocket is opened by a GET; since 1.35 that takes both rights.
             (_, "pods/exec") => ("get,create", *resource),
             ("patch", _) => ("patch", *resource),

@@ -14,6 +14,7 @@
 //!                           drain    the same, then ConfigMap ──► operator ──► leader ──► progress
 //!                           diff     objects ──► differences ──► text, JSON or YAML  (pure after the reading)
 //!                           explain, history, simulate   ConfigMap ──► operator ──► leader ──► text, JSON or YAML
+//!                           pods, logs, events   Inspection ──► operator ──► leader ──► host ──► encrypted response
 //!           └─► wrap        files ──► FederatedWorkload                              (asks no cluster)
 //! ```
 //!
@@ -47,11 +48,14 @@ mod federation;
 mod file;
 mod history;
 mod input;
+mod inspect;
 mod invite;
+mod logs;
 mod members;
 mod outages;
 mod output;
 mod parsers;
+mod pods;
 mod prose;
 mod question;
 mod rebalance;

@@ -11,6 +11,23 @@ pub(crate) fn clean(words: &str) -> String {
     visible.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
+/// Makes a log line safe to show, and keeps its spaces and tabs. Colour codes are dropped, and other control characters replaced.
+pub(crate) fn clean_line(line: &str) -> String {
+    let mut parts = line.trim_end_matches('\r').split("\u{1b}[");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        match part
+            .trim_start_matches(|c: char| c.is_ascii_digit() || c == ';')
+            .strip_prefix('m')
+        {
+            Some(rest) => text.push_str(rest),
+            None => text.extend(["\u{1b}[", part]),
+        }
+    }
+    let is_unsafe = |c: char| (c.is_control() && c != '\t') || is_direction_control(c);
+    text.replace(is_unsafe, "\u{fffd}")
+}
+
 /// Characters that turn the reading direction, with which a text can be made to show as another.
 fn is_direction_control(c: char) -> bool {
     matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
@@ -63,6 +80,15 @@ pub(crate) fn first_few(all: &[String], unlisted: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_log_line_cannot_control_the_terminal() {
+        let line = "\u{1b}[1;31m  red\u{1b}[0m\t\u{1b}[2J\u{1b}]0;title\u{7}\rx\u{202e}\r";
+        assert_eq!(
+            clean_line(line),
+            "  red\t\u{fffd}[2J\u{fffd}]0;title\u{fffd}\u{fffd}x\u{fffd}"
+        );
+    }
 
     #[test]
     fn words_from_elsewhere_cannot_steer_the_terminal() {

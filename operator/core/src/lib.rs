@@ -40,7 +40,7 @@ pub use model::{
     report, rights, selector, traffic, workload, zone,
 };
 pub use proof::{backup, checkpoint, known_owners, statement};
-pub use query::{checkup, inquiry, trial};
+pub use query::{checkup, inquiry, inspection, trial};
 
 /// The levels of the ledger's language.
 pub mod level {

@@ -2,4 +2,5 @@
 
 pub mod checkup;
 pub mod inquiry;
+pub mod inspection;
 pub mod trial;

@@ -10,7 +10,7 @@ use hanse_core::{
     command::Command,
     grant::{
         Egress, Grant, GrantedNamespaces, Grantee, GuestLimits, HostRules, Hosting, PodSecurity,
-        warnings,
+        Visibility, warnings,
     },
     id::ParseIdError,
     state::Outcome,
@@ -202,6 +202,11 @@ fn rules_of(written: &WrittenGrant) -> HostRules {
         priority_classes: written.priority_classes.clone(),
         hostnames: written.hostnames.clone(),
         annotations: written.annotations.clone(),
+        visibility: match written.visibility {
+            Some(hanse_crds::Visibility::None) => Visibility::None,
+            Some(hanse_crds::Visibility::Pods) => Visibility::Pods,
+            Some(hanse_crds::Visibility::Logs) | None => Visibility::Logs,
+        },
         notice_seconds: written.notice_period.as_deref().and_then(seconds),
     }
 }

@@ -122,6 +122,7 @@ impl Host {
             stop.run_until_cancelled(self.follow_lease(agenda)),
             stop.run_until_cancelled(self.follow_paths(agenda)),
             stop.run_until_cancelled(self.answer_trials()),
+            stop.run_until_cancelled(self.answer_inspections().boxed()),
             stop.run_until_cancelled(self.autoscalers.follow(
                 &self.cluster.client,
                 &self.live,

@@ -81,7 +81,7 @@ fn derive(purpose: &str, seed: &[u8; 32]) -> [u8; 32] {
 
 /// Compresses, encrypts, and encodes in Base64. Compression undoes the Base64 of the values, so a Secret hardly grows. `None` if
 /// `recipient` is no key.
-pub(super) fn seal_to(recipient: &str, plain: &[u8]) -> Option<String> {
+pub(crate) fn seal_to(recipient: &str, plain: &[u8]) -> Option<String> {
     let mut packer = GzEncoder::new(Vec::new(), Compression::default());
     packer.write_all(plain).ok()?;
     let file = age::encrypt(

@@ -142,6 +142,11 @@ impl StreamEnd {
 pub(super) struct UpStream(mpsc::Sender<Up>);
 
 impl UpStream {
+    /// Whether half of the buffer is used, so that messages which can be asked for again should be dropped.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.0.capacity() < BUFFER / 2
+    }
+
     /// Sends without waiting. A full buffer ends the stream: the voter does not read it, so the member attaches again.
     pub(super) fn send(&self, message: up::Message) -> Result<(), StreamEnd> {
         let sent = self.0.try_send(Up {

@@ -8,6 +8,7 @@ use hanse_core::{
     command::{Command, SignedCommand},
     id::{PrivateKey, WorkloadKey},
     inquiry::{Answer, Found, Lookup, Question},
+    inspection::{Denial, Reply, SignedRequest},
     slice::{Reports, Slice},
     state::{Outcome, Succession},
     trial::Tried,
@@ -32,6 +33,12 @@ pub(crate) const LOOKUPS_AT_ONCE: usize = 8;
 
 /// Trials waiting to be tried. When the queue is full, a further one is refused.
 const TRIALS: usize = 4;
+
+/// The inspections that one member has open at once, as the asker and as a host.
+pub(crate) const INSPECTIONS_AT_ONCE: usize = 16;
+
+/// A little longer than the leader waits for a host.
+const INSPECTED_WITHIN: Duration = Duration::from_secs(14);
 
 /// How long the leader may take to answer: several plans of everything.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(30);
@@ -97,6 +104,9 @@ pub struct Uplink {
     pub(super) own: Arc<Own>,
     trials: Arc<Mutex<mpsc::Receiver<AskedTrial>>>,
     tried: mpsc::Sender<(u64, Tried)>,
+    inspections: mpsc::Sender<Asked<SignedRequest, Reply>>,
+    to_inspect: Arc<Mutex<mpsc::Receiver<AskedTrial<SignedRequest>>>>,
+    inspected: mpsc::Sender<(u64, Reply)>,
     reports: Arc<watch::Sender<Reports>>,
     capacity: Arc<watch::Sender<OwnCapacity>>,
     slice: watch::Receiver<Option<Arc<Slice>>>,
@@ -128,6 +138,9 @@ pub(super) struct Ends {
     pub(super) lookups: mpsc::Receiver<Asked<Lookup, Found>>,
     pub(super) trials: mpsc::Sender<AskedTrial>,
     pub(super) tried: mpsc::Receiver<(u64, Tried)>,
+    pub(super) inspections: mpsc::Receiver<Asked<SignedRequest, Reply>>,
+    pub(super) to_inspect: mpsc::Sender<AskedTrial<SignedRequest>>,
+    pub(super) inspected: mpsc::Receiver<(u64, Reply)>,
     pub(super) reports: watch::Receiver<Reports>,
     pub(super) capacity: watch::Receiver<OwnCapacity>,
     pub(super) slice: watch::Sender<Option<Arc<Slice>>>,
@@ -143,6 +156,9 @@ impl Uplink {
         let (questions, asked) = mpsc::channel(QUESTIONS);
         let (trials_tx, trials) = mpsc::channel(TRIALS);
         let (tried, tried_rx) = mpsc::channel(TRIALS);
+        let (inspections, inspections_rx) = mpsc::channel(INSPECTIONS_AT_ONCE);
+        let (to_inspect_tx, to_inspect) = mpsc::channel(INSPECTIONS_AT_ONCE);
+        let (inspected, inspected_rx) = mpsc::channel(INSPECTIONS_AT_ONCE);
         let (reports, reports_rx) = watch::channel(Reports::default());
         let (capacity, capacity_rx) = watch::channel(OwnCapacity::default());
         let (slice_tx, slice) = watch::channel(None);
@@ -155,6 +171,9 @@ impl Uplink {
             own: Arc::new(own),
             trials: Arc::new(Mutex::new(trials)),
             tried,
+            inspections,
+            to_inspect: Arc::new(Mutex::new(to_inspect)),
+            inspected,
             reports: Arc::new(reports),
             capacity: Arc::new(capacity),
             slice,
@@ -167,6 +186,9 @@ impl Uplink {
             lookups: lookups_rx,
             trials: trials_tx,
             tried: tried_rx,
+            inspections: inspections_rx,
+            to_inspect: to_inspect_tx,
+            inspected: inspected_rx,
             reports: reports_rx,
             capacity: capacity_rx,
             slice: slice_tx,
@@ -217,6 +239,38 @@ impl Uplink {
             Some(asked) => asked,
             None => std::future::pending().await,
         }
+    }
+
+    /// Sends a request to its host, through the leader.
+    pub(crate) async fn inspect(&self, question: SignedRequest) -> Reply {
+        let (answer, answered) = oneshot::channel();
+        let exchange = async {
+            self.inspections
+                .send(Asked { question, answer })
+                .await
+                .ok()?;
+            answered.await.ok()
+        };
+        let reply = timeout(INSPECTED_WITHIN, exchange).await.ok().flatten();
+        reply.unwrap_or_else(|| {
+            Err(Denial::Unavailable(
+                "no leader answered: see `kubectl hanse status`".into(),
+            ))
+        })
+    }
+
+    /// The next request for this host.
+    pub(crate) async fn next_inspection(&self) -> AskedTrial<SignedRequest> {
+        match self.to_inspect.lock().await.recv().await {
+            Some(asked) => asked,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Answers a request for this host.
+    pub(crate) async fn inspected(&self, asked: &AskedTrial<SignedRequest>, reply: Reply) {
+        // It fails only when the operator stops.
+        let _ = self.inspected.send((asked.ticket, reply)).await;
     }
 
     /// Answers a trial.

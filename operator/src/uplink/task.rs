@@ -9,9 +9,11 @@ use futures::{
 use hanse_core::{
     active::Role,
     inquiry::{Answer, Found, Lookup, Question},
+    inspection::{Denial, Reply, SignedRequest},
     lease::OwnLease,
     slice::{Reports, TableDifference},
     timings::Timings,
+    trial::{Trial, Tried},
 };
 use tokio::{
     sync::{Notify, Semaphore, watch},
@@ -66,6 +68,9 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
         lookups,
         trials,
         tried,
+        inspections,
+        to_inspect,
+        inspected,
         reports,
         capacity,
         slice,
@@ -89,7 +94,9 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
         lookups: Questions::new(lookups, up::Message::Lookup),
         own: uplink.own.clone(),
         leader: StreamLeader::default(),
-        trials: Trials::new(trials, tried),
+        trials: Trials::new(trials, tried, Tried::refused),
+        inspections: Questions::new(inspections, up::Message::Inspection),
+        to_inspect: Trials::new(to_inspect, inspected, |why| Err(Denial::Unavailable(why))),
         reports,
         capacity,
         feed: Feed::new(slice),
@@ -117,7 +124,9 @@ struct Task {
     lookups: Questions<Lookup, Found>,
     own: Arc<Own>,
     leader: StreamLeader,
-    trials: Trials,
+    trials: Trials<Trial, Tried>,
+    inspections: Questions<SignedRequest, Reply>,
+    to_inspect: Trials<SignedRequest, Reply>,
     reports: watch::Receiver<Reports>,
     capacity: watch::Receiver<OwnCapacity>,
     feed: Feed,
@@ -158,6 +167,7 @@ impl Task {
             };
             self.standing.set_told_as(None);
             self.lookups.begin_stream();
+            self.inspections.begin_stream();
             if let StreamEnd::Role(_) | StreamEnd::AnotherLeads = end {
                 debug!(reason = %end, "attaching again");
                 continue;
@@ -237,6 +247,7 @@ impl Task {
         self.proofs.begin_stream();
         self.questions.begin_stream();
         self.trials.begin_stream();
+        self.to_inspect.begin_stream();
         // The leader hears how full this member is before anything that may make it place more here.
         self.send_capacity(&up)?;
         self.commands.resume(&up, welcome.sequence)?;
@@ -283,6 +294,8 @@ impl Task {
             asked = self.lookups.next() => self.lookups.send(&open.up, asked),
             () = self.own.doubt.notified() => Err(StreamEnd::Unproven("that most voters follow it")),
             tried = self.trials.next() => self.trials.send(&open.up, tried),
+            asked = self.inspections.next() => self.inspections.send(&open.up, asked),
+            reply = self.to_inspect.next() => self.to_inspect.send(&open.up, reply),
         }
     }
 
@@ -378,6 +391,8 @@ impl Task {
             Some(down::Message::Answer(answer)) => self.questions.take_answer(&answer)?,
             Some(down::Message::Found(found)) => self.lookups.take_answer(&found)?,
             Some(down::Message::Trial(asked)) => self.trials.take(&open.up, &asked)?,
+            Some(down::Message::Inspect(asked)) => self.to_inspect.take(&open.up, &asked)?,
+            Some(down::Message::Inspected(reply)) => self.inspections.take_answer(&reply)?,
             Some(down::Message::Proof(bytes)) => self.take_proof(&bytes)?,
             Some(down::Message::Welcome(_)) | None => {}
         }

@@ -1,34 +1,39 @@
-//! What the leader asks this member to try, and what came of it. One that is open when the stream ends gets no answer.
+//! The leader's calls to this member, dry runs and inspections, and their answers. A call that is open when the stream ends gets none.
 
 use std::collections::BTreeSet;
 
-use hanse_core::trial::{Trial, Tried};
+use hanse_core::trial::Trial;
+use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::mpsc;
 
 use super::attach::{StreamEnd, UpStream};
 use crate::peer::proto::federation::{self, up};
 
-/// Something to try.
+/// A call of the leader.
 #[derive(Debug)]
-pub struct AskedTrial {
+pub struct AskedTrial<Q = Trial> {
     pub(super) ticket: u64,
-    /// The part to try.
-    pub trial: Trial,
+    /// The request.
+    pub trial: Q,
 }
 
 /// The ends of a member's trials that its stream holds.
-pub(super) struct Trials {
-    asked: mpsc::Sender<AskedTrial>,
-    tried: mpsc::Receiver<(u64, Tried)>,
+pub(super) struct Trials<Q, A> {
+    /// Makes the answer to a call that cannot be queued.
+    refuse: fn(String) -> A,
+    asked: mpsc::Sender<AskedTrial<Q>>,
+    tried: mpsc::Receiver<(u64, A)>,
     open: BTreeSet<u64>,
 }
 
-impl Trials {
+impl<Q: DeserializeOwned, A: Serialize> Trials<Q, A> {
     pub(super) fn new(
-        asked: mpsc::Sender<AskedTrial>,
-        tried: mpsc::Receiver<(u64, Tried)>,
+        asked: mpsc::Sender<AskedTrial<Q>>,
+        tried: mpsc::Receiver<(u64, A)>,
+        refuse: fn(String) -> A,
     ) -> Self {
         Self {
+            refuse,
             asked,
             tried,
             open: BTreeSet::new(),
@@ -40,7 +45,7 @@ impl Trials {
         self.open.clear();
     }
 
-    /// Queues a trial. What cannot be tried is answered at once.
+    /// Queues a call, or refuses it at once.
     pub(super) fn take(
         &mut self,
         up: &UpStream,
@@ -49,17 +54,17 @@ impl Trials {
         let ticket = asked.ticket;
         self.open.insert(ticket);
         let refused = match serde_json::from_slice(&asked.trial) {
-            Err(error) => format!("its operator cannot parse the dry run: {error}"),
+            Err(error) => format!("its operator cannot parse the request: {error}"),
             Ok(trial) => match self.asked.try_send(AskedTrial { ticket, trial }) {
                 Ok(()) => return Ok(()),
-                Err(_) => "it tries others: ask again in a few seconds".to_owned(),
+                Err(_) => "it is busy: ask again in a few seconds".to_owned(),
             },
         };
-        self.send(up, (ticket, Tried::refused(refused)))
+        self.send(up, (ticket, (self.refuse)(refused)))
     }
 
-    /// What came of the next trial. Safe to cancel.
-    pub(super) async fn next(&mut self) -> (u64, Tried) {
+    /// The next answer. Safe to cancel.
+    pub(super) async fn next(&mut self) -> (u64, A) {
         match self.tried.recv().await {
             Some(tried) => tried,
             None => std::future::pending().await,
@@ -69,9 +74,10 @@ impl Trials {
     pub(super) fn send(
         &mut self,
         up: &UpStream,
-        (ticket, tried): (u64, Tried),
+        (ticket, tried): (u64, A),
     ) -> Result<(), StreamEnd> {
-        if !self.open.remove(&ticket) {
+        // Other members cause these calls, and must not be able to end this stream.
+        if !self.open.remove(&ticket) || up.is_crowded() {
             return Ok(());
         }
         // The types of hanse-core have string keys and no fallible serialisers.

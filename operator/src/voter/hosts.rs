@@ -1,5 +1,4 @@
-//! The streams of the operators that act on their clusters, and what the leader asks of them: what would change if they ran
-//! something else of a workload.
+//! The streams of the members' active operators, and the leader's calls to them: dry runs and inspections.
 
 use std::{
     collections::BTreeMap,
@@ -48,11 +47,11 @@ pub(super) struct RelayedStream {
 /// The streams that other voters relay, by who does it.
 pub(super) type Relayed = Mutex<BTreeMap<RelayedAs, RelayedStream>>;
 
-/// The streams of members' active operators, and the trials that they have not answered.
+/// The streams of members' active operators, and the calls that they have not answered.
 #[derive(Default)]
 pub(super) struct Hosts {
     members: Mutex<BTreeMap<MemberName, ToMember>>,
-    open: Mutex<BTreeMap<(MemberName, u64), oneshot::Sender<Tried>>>,
+    open: Mutex<BTreeMap<(MemberName, u64), oneshot::Sender<Vec<u8>>>>,
     last: AtomicU64,
 }
 
@@ -100,35 +99,50 @@ impl Hosts {
     }
 
     async fn ask_one(&self, member: &MemberName, trial: &Trial) -> Tried {
-        let ticket = self.last.fetch_add(1, Ordering::Relaxed);
-        let (answer, answered) = oneshot::channel();
-        let key = (member.clone(), ticket);
-        self.open.lock().insert(key.clone(), answer);
         // The types of hanse-core have string keys and no fallible serialisers.
         let trial = serde_json::to_vec(trial).unwrap_or_default();
-        let message = Some(down::Message::Trial(federation::Trial { ticket, trial }));
-        let stream = self.members.lock().get(member).cloned();
-        let tried = timeout(TRIED_WITHIN, async {
-            stream?.send(Ok(Down { message })).await.ok()?;
-            answered.await.ok()
-        });
-        let tried = tried.await;
-        self.open.lock().remove(&key);
-        tried.ok().flatten().unwrap_or_else(|| {
-            let within = TRIED_WITHIN.as_secs();
-            Tried::refused(format!(
-                "it did not answer within {within} s, or its operator is too old to try"
-            ))
-        })
+        let tried = self
+            .call(member, down::Message::Trial, trial, TRIED_WITHIN)
+            .await;
+        tried
+            .and_then(|it| serde_json::from_slice(&it).ok())
+            .unwrap_or_else(|| {
+                let within = TRIED_WITHIN.as_secs();
+                Tried::refused(format!(
+                    "it did not answer within {within} s, or its operator is too old to try"
+                ))
+            })
     }
 
-    /// Takes over an answer. One that nobody waits for is ignored.
-    pub(super) fn take(&self, member: &MemberName, answer: &federation::Tried) {
-        let open = self.open.lock().remove(&(member.clone(), answer.ticket));
-        let tried = serde_json::from_slice(&answer.tried);
-        if let (Some(open), Ok(tried)) = (open, tried) {
-            // Whoever asked may have stopped waiting.
-            let _ = open.send(tried);
+    /// Sends a request to a member. `None` if it has no stream, or does not answer in time.
+    pub(super) async fn call(
+        &self,
+        member: &MemberName,
+        wrap: fn(federation::Trial) -> down::Message,
+        trial: Vec<u8>,
+        within: Duration,
+    ) -> Option<Vec<u8>> {
+        let stream = self.members.lock().get(member).cloned()?;
+        let ticket = self.last.fetch_add(1, Ordering::Relaxed);
+        let (answer, answered) = oneshot::channel();
+        {
+            // A caller whose own stream ended has left its entry behind.
+            let mut open = self.open.lock();
+            open.retain(|_, waiting| !waiting.is_closed());
+            open.insert((member.clone(), ticket), answer);
+        }
+        let message = Some(wrap(federation::Trial { ticket, trial }));
+        let exchange = async {
+            stream.send(Ok(Down { message })).await.ok()?;
+            answered.await.ok()
+        };
+        timeout(within, exchange).await.ok()?
+    }
+
+    /// Passes an answer to its caller, if that still waits.
+    pub(super) fn take(&self, member: &MemberName, answer: federation::Tried) {
+        if let Some(open) = self.open.lock().remove(&(member.clone(), answer.ticket)) {
+            let _ = open.send(answer.tried);
         }
     }
 }

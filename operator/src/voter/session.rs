@@ -28,11 +28,14 @@ use super::{
 };
 use crate::{
     environment::blocking,
-    peer::lease_key::LeaseKey,
-    peer::proto::federation::{
-        self, Down, Proposal, ProposalOutcome, Question, Up, Welcome, down, up,
+    peer::{
+        lease_key::LeaseKey,
+        proto::federation::{
+            self, Down, Proposal, ProposalOutcome, Question, Up, Welcome, down, up,
+        },
     },
     replicate::propose::ProposeError,
+    uplink::INSPECTIONS_AT_ONCE,
 };
 
 /// Messages buffered for a member. When the buffer is full the session waits; meanwhile several slices become one.
@@ -162,8 +165,10 @@ impl Session {
         let (commands_tx, commands_rx) = mpsc::channel(COMMANDS);
         let (questions_tx, questions_rx) = mpsc::channel(QUESTIONS);
         let (lookups_tx, lookups_rx) = mpsc::channel(QUESTIONS);
+        let (inspections_tx, inspections_rx) = mpsc::channel(INSPECTIONS_AT_ONCE);
         tokio::select! {
-            end = self.listen(up, commands_tx, questions_tx, lookups_tx) => end,
+            end = self.listen(up, commands_tx, questions_tx, lookups_tx, inspections_tx) => end,
+            end = Box::pin(self.forward_inspections(inspections_rx)) => end,
             end = Box::pin(self.look_up(lookups_rx)) => end,
             end = self.execute(commands_rx) => end,
             end = self.answer(questions_rx) => end,
@@ -231,6 +236,7 @@ impl Session {
         commands: mpsc::Sender<Proposal>,
         questions: mpsc::Sender<Question>,
         lookups: mpsc::Sender<Question>,
+        inspections: mpsc::Sender<Question>,
     ) -> Status {
         if self.role == Role::Active {
             self.leader.change_standing(|standing| {
@@ -271,8 +277,13 @@ impl Session {
                     let _ = lookups.try_send(lookup);
                     Ok(())
                 }
+                Some(up::Message::Inspection(request)) => {
+                    // The plugin asks again after the member's timeout.
+                    let _ = inspections.try_send(request);
+                    Ok(())
+                }
                 Some(up::Message::Tried(tried)) => {
-                    self.leader.hosts.take(&self.name, &tried);
+                    self.leader.hosts.take(&self.name, tried);
                     Ok(())
                 }
                 Some(up::Message::Hello(_)) | None => Ok(()),

@@ -185,6 +185,13 @@ spec:
                       description: 'Resource quota of the namespace created for the guest, as in `spec.hard` of a `ResourceQuota`, for example `{requests.cpu: "8", requests.memory: 16Gi, pods: "50"}`. At most 32 entries. Defaults to no limit. With a quota, a container without requests defaults to 100m of `cpu` and 200Mi of `memory`.'
                       maxProperties: 32
                       type: object
+                    visibility:
+                      description: Information that a guest may read about its workloads in a host.
+                      enum:
+                      - None
+                      - Pods
+                      - Logs
+                      type: string
                   required:
                   - kinds
                   - namespaces

@@ -115,6 +115,9 @@ impl Level {
     /// Standbys copy the data of a `Single`, and the ledger keeps its lineage.
     pub const DATA: Self = Self(3);
 
+    /// Hosts answer requests for the pods, Events and logs of a workload.
+    pub const INSPECTIONS: Self = Self(3);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(3);
 

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     fields::{NotListed, takes_traffic},
-    hosting::{DEFAULT_NOTICE_SECONDS, HostRules, Hosting},
+    hosting::{DEFAULT_NOTICE_SECONDS, HostRules, Hosting, Visibility},
     stay::{Notice, Stay},
     usage::{OverLimit, Usage},
     warnings::warnings,

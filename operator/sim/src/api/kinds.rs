@@ -1,6 +1,6 @@
 //! The kinds that the API server serves, and the documents that say so.
 
-use hanse_crds::{FederatedWorkload, Federation, HostingPolicy, Member};
+use hanse_crds::{FederatedWorkload, Federation, HostingPolicy, Inspection, Member};
 use k8s_openapi::{
     api::{
         apps::v1::Deployment,
@@ -96,6 +96,7 @@ pub fn served() -> Vec<Kind> {
         Kind::of::<Federation>(false),
         Kind::of::<Member>(false),
         Kind::of::<HostingPolicy>(false),
+        Kind::of::<Inspection>(true),
         Kind::of::<FederatedWorkload>(true),
     ]
 }

@@ -39,6 +39,7 @@ fn strict() -> HostRules {
         hostnames: Some(["*.guests.example".into(), "shop.example".into()].into()),
         annotations: Some(["external-dns.alpha.kubernetes.io/*".into(), "team".into()].into()),
         notice_seconds: Some(5),
+        visibility: Visibility::Logs,
     }
 }
 

@@ -25,6 +25,20 @@ pub struct HostRules {
     pub annotations: Option<BTreeSet<String>>,
     /// The notice period; `None` is [`DEFAULT_NOTICE_SECONDS`].
     pub notice_seconds: Option<u32>,
+    /// The information that the guest may read here.
+    pub visibility: Visibility,
+}
+
+/// The information about its workloads that a guest may read in a host, from least to most.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Visibility {
+    /// Only the status of its placements.
+    None,
+    /// Also its pods and Events.
+    Pods,
+    /// Also its logs.
+    #[default]
+    Logs,
 }
 
 /// All `HostingPolicy` objects of a host.
@@ -44,6 +58,19 @@ impl Hosting {
         let covering =
             grants.find(|(grant, _)| grant.is_about(workload) && kinds.is_subset(&grant.kinds));
         covering.map(|(_, rules)| rules)
+    }
+
+    /// The lowest visibility among the grants for a guest's namespace. Without a grant, or with an unreadable policy, there is none.
+    #[must_use]
+    pub fn visibility(&self, workload: &WorkloadKey) -> Visibility {
+        let grants = self
+            .grants
+            .iter()
+            .filter(|(grant, _)| grant.is_about(workload));
+        let lowest = grants.map(|(_, rules)| rules.visibility).min();
+        lowest
+            .filter(|_| !self.is_partial)
+            .unwrap_or(Visibility::None)
     }
 
     /// Whether each kind has a grant. While an edit takes a workload to another grant, it has objects under both.

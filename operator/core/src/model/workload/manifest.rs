@@ -30,7 +30,7 @@ pub struct GroupKind {
 impl GroupKind {
     /// The group and kind of any object; empty if it names none.
     #[must_use]
-    pub(crate) fn of(object: &Value) -> Self {
+    pub fn of(object: &Value) -> Self {
         let text = |field: &str| object[field].as_str().unwrap_or_default();
         Self::new(text("apiVersion"), text("kind"))
     }

@@ -1,0 +1,184 @@
+//! Asks the hosts of a workload through `Inspection` objects, and decrypts their responses with a key that never leaves this process.
+
+use std::{collections::BTreeSet, io::Read as _, time::Duration};
+
+use age::pq::Identity;
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use clap::Args;
+use flate2::read::GzDecoder;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use hanse_core::inspection::{Denial, Query, Response};
+use hanse_crds::{FederatedWorkload, Inspection, InspectionSpec, InspectionStatus};
+use kube::{Api, Client, ResourceExt as _, api::PostParams};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{
+    failure::{Asked, Failure},
+    federation,
+    parsers::duration,
+    question,
+};
+
+pub(crate) const INSPECTIONS: &str = "inspections.hanse.dev";
+
+/// The hosts that are asked at once.
+pub(crate) const HOSTS_AT_ONCE: usize = 16;
+
+/// Longer than the operator waits for the leader.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(20);
+
+const RETRY_AFTER: Duration = Duration::from_millis(300);
+
+/// Bounds the decompression of another owner's response.
+const MAX_RESPONSE_BYTES: u64 = 4 * 1024 * 1024;
+
+/// The arguments that select a workload and its hosts.
+#[derive(Debug, Args)]
+pub(crate) struct Selection {
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    #[arg(value_name = "WORKLOAD")]
+    workload: String,
+    /// Ask only these members. The default is all hosts of the workload.
+    #[arg(long, value_name = "MEMBER", value_delimiter = ',')]
+    member: Vec<String>,
+    /// How long to retry while there is no leader, or a host is busy.
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
+    timeout: Duration,
+}
+
+/// One host's response, or the reason for none.
+pub(crate) type Outcome = Result<Response, Denial>;
+
+/// The client for one workload.
+pub(crate) struct Inspector {
+    client: Client,
+    namespace: String,
+    workload: String,
+    members: BTreeSet<String>,
+    patience: Duration,
+    identity: Identity,
+}
+
+impl Inspector {
+    pub(crate) fn new(client: Client, namespace: Option<&str>, selection: &Selection) -> Self {
+        let (namespace, workload) = question::workload(namespace, &selection.workload);
+        Self {
+            client,
+            namespace,
+            workload,
+            members: selection.member.iter().cloned().collect(),
+            patience: selection.timeout,
+            identity: Identity::generate(),
+        }
+    }
+
+    /// The selected members, or else the current hosts and standbys of the workload.
+    pub(crate) async fn hosts(&self) -> Result<BTreeSet<String>, Failure> {
+        let api: Api<FederatedWorkload> = Api::namespaced(self.client.clone(), &self.namespace);
+        let asked = Asked::of("get", federation::WORKLOADS).within(&self.namespace);
+        let workload = federation::answer(asked, api.get_opt(&self.workload))
+            .await?
+            .ok_or_else(|| Failure::NoWorkload {
+                namespace: self.namespace.clone(),
+                name: self.workload.clone(),
+            })?;
+        if !self.members.is_empty() {
+            return Ok(self.members.clone());
+        }
+        let status = workload.status.unwrap_or_default();
+        let standbys = status.standbys.into_iter().map(|it| it.member);
+        Ok(status
+            .placements
+            .into_iter()
+            .map(|it| it.member)
+            .chain(standbys)
+            .collect())
+    }
+
+    /// Asks all hosts, in the order of their names.
+    pub(crate) async fn ask_all(&self, query: &Query) -> Result<Vec<(String, Outcome)>, Failure> {
+        let asked = stream::iter(self.hosts().await?).map(async |host| {
+            let outcome = self.ask_patiently(&host, query).await?;
+            Ok::<_, Failure>((host, outcome))
+        });
+        let mut outcomes: Vec<_> = asked.buffer_unordered(HOSTS_AT_ONCE).try_collect().await?;
+        outcomes.sort_by(|a, b| a.0.cmp(&b.0));
+        Ok(outcomes)
+    }
+
+    /// Asks one host, and retries while the obstacle may pass.
+    pub(crate) async fn ask_patiently(
+        &self,
+        host: &str,
+        query: &Query,
+    ) -> Result<Outcome, Failure> {
+        let deadline = Instant::now() + self.patience;
+        loop {
+            match self.ask(host, query).await? {
+                Err(Denial::Unavailable(_)) if Instant::now() < deadline => {
+                    sleep(RETRY_AFTER).await;
+                }
+                outcome => return Ok(outcome),
+            }
+        }
+    }
+
+    /// Asks one host once. The outer error is a failure of this cluster's API server.
+    pub(crate) async fn ask(&self, host: &str, query: &Query) -> Result<Outcome, Failure> {
+        let api: Api<Inspection> = Api::namespaced(self.client.clone(), &self.namespace);
+        let asked = |verb| Asked::of(verb, INSPECTIONS).within(&self.namespace);
+        let mut object = Inspection::new(
+            "",
+            InspectionSpec {
+                workload: self.workload.clone(),
+                member: host.to_owned(),
+                recipient: self.identity.to_public().to_string(),
+                query: serde_json::to_string(query).unwrap_or_default(),
+            },
+        );
+        (object.metadata.name, object.metadata.generate_name) = (None, Some("inspect-".into()));
+        let name = federation::answer(asked("create"), api.create(&PostParams::default(), &object))
+            .await?
+            .name_any();
+        let answered = federation::watch(&api, &name, asked("watch"), |found| match found {
+            Some(object) => object
+                .status
+                .filter(|it| !it.conditions.is_empty())
+                .map(Some),
+            None => Some(None),
+        });
+        let status = timeout(ANSWERED_WITHIN, answered).await;
+        federation::delete(&api, &name, asked("delete")).await?;
+        Ok(match status.unwrap_or(Ok(None))? {
+            Some(status) => self.open(status),
+            None => Err(Denial::Unavailable(
+                "the operator of this cluster did not answer: see `kubectl hanse status`".into(),
+            )),
+        })
+    }
+
+    fn open(&self, mut status: InspectionStatus) -> Outcome {
+        if let Some(ciphertext) = status.response {
+            return self.decrypt(&ciphertext).ok_or_else(|| {
+                Denial::Refused("its response cannot be decrypted or parsed".into())
+            });
+        }
+        let condition = status.conditions.swap_remove(0);
+        Err(match condition.reason.as_str() {
+            "Unavailable" => Denial::Unavailable(condition.message),
+            "HostDown" => Denial::HostDown(condition.message),
+            _ => Denial::Refused(condition.message),
+        })
+    }
+
+    fn decrypt(&self, ciphertext: &str) -> Option<Response> {
+        let packed =
+            age::decrypt(&self.identity, &BASE64_STANDARD.decode(ciphertext).ok()?).ok()?;
+        let mut json = Vec::new();
+        GzDecoder::new(&packed[..])
+            .take(MAX_RESPONSE_BYTES)
+            .read_to_end(&mut json)
+            .ok()?;
+        serde_json::from_slice(&json).ok()
+    }
+}

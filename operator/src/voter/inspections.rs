@@ -1,0 +1,73 @@
+//! The leader's part in an inspection: it passes the request to its host, and the encrypted reply back.
+
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use hanse_core::inspection::{Denial, MAX_REPLY_BYTES, Reply, SignedRequest};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Status;
+
+use super::session::Session;
+use crate::{
+    peer::proto::federation::{Answer, Question, down},
+    uplink::INSPECTIONS_AT_ONCE,
+};
+
+/// A little longer than a host reads.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(12);
+
+impl Session {
+    /// Handles several requests at once, so that a slow host delays no other.
+    pub(super) async fn forward_inspections(&self, requests: mpsc::Receiver<Question>) -> Status {
+        let forwarding = ReceiverStream::new(requests)
+            .map(Ok)
+            .try_for_each_concurrent(
+                INSPECTIONS_AT_ONCE,
+                async |Question { ticket, question }| {
+                    let answer =
+                        serde_json::to_vec(&self.inspect(question).await).unwrap_or_default();
+                    self.send(down::Message::Inspected(Answer { ticket, answer }))
+                        .await
+                },
+            );
+        forwarding
+            .await
+            .err()
+            .unwrap_or_else(|| Status::cancelled("the member ended the stream"))
+    }
+
+    async fn inspect(&self, bytes: Vec<u8>) -> Reply {
+        let signed: SignedRequest = serde_json::from_slice(&bytes).map_err(|error| {
+            Denial::Refused(format!("the leader cannot parse the request: {error}"))
+        })?;
+        let state = self.leader.ledger.state();
+        let (Some(federation), Some(asker)) = (&state.federation, state.members.get(&self.name))
+        else {
+            return Err(Denial::Refused("the asker is no member".into()));
+        };
+        let request = signed.verify(federation)?;
+        // The host checks this itself. The leader only spares it the traffic.
+        if request.workload.owner != asker.owner {
+            return Err(Denial::Refused(
+                "the workload belongs to another owner".into(),
+            ));
+        }
+        drop(state);
+        let reply = self
+            .leader
+            .hosts
+            .call(
+                &request.host,
+                down::Message::Inspect,
+                bytes,
+                ANSWERED_WITHIN,
+            )
+            .await;
+        // The asker ends its stream on an answer that it cannot parse, so a host's bytes are never passed on unchecked.
+        reply
+            .filter(|it| it.len() <= MAX_REPLY_BYTES + 1024)
+            .and_then(|it| serde_json::from_slice(&it).ok())
+            .unwrap_or_else(|| Err(Denial::Unavailable("it did not answer the leader".into())))
+    }
+}
