@@ -4,6 +4,8 @@
 
 #[path = "real_pods/gateways.rs"]
 mod gateways;
+#[path = "real_pods/logs.rs"]
+mod logs;
 #[path = "real_pods/ticks.rs"]
 mod ticks;
 
@@ -44,6 +46,18 @@ async fn an_application_survives_upgrades_and_the_loss_of_a_cluster() -> Result<
     home.apply(include_str!("real_pods/singles.yaml")).await?;
     await_web(&fleet, &MEMBERS).await?;
     move_singles(&fleet, &ticks, "riga").await?;
+    await_condition(
+        "the home reads a log in another owner's cluster",
+        SOON,
+        async || {
+            let log = home
+                .shell("kubectl hanse logs plain --member riga --tail 1")
+                .await?;
+            ensure!(log.starts_with("[riga/plain-"), "{log}");
+            Ok(())
+        },
+    )
+    .await?;
 
     an_upgrade_fails_no_request_and_restarts_no_container(&fleet).await?;
     frozen_operators_are_replaced_before_a_second_copy_starts(&fleet, &ticks).await?;

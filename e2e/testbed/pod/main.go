@@ -4,6 +4,7 @@
 //	pod serve FILE...    answers HTTP on port 8080 with the pod's name and the files' content
 //	pod count            answers GET /HOST on port 8080 with the next value of a counter in the Redis at HOST
 //	pod tick [stubborn]  prints the Unix time in milliseconds ten times a second; "stubborn" ignores SIGTERM
+//	pod lines            prints the numbers from 0, a thousand a second
 //	pod get              requests each URL on standard input, and prints a line with the status and the body
 //	pod load DNS HOST    fills the cache of DNS and prints a line; requests HOST 200 times a second until standard input ends; prints JSON
 //	pod files DIRECTORY  stores a file for each request on port 8080
@@ -31,7 +32,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		log.Fatal("usage: pod pause|serve|count|tick|get|load|files|write|list [ARGUMENTS]")
+		log.Fatal("usage: pod pause|serve|count|tick|lines|get|load|files|write|list [ARGUMENTS]")
 	}
 	switch os.Args[1] {
 	case "pause":
@@ -42,6 +43,8 @@ func main() {
 		log.Fatal(http.ListenAndServe(":8080", http.HandlerFunc(count)))
 	case "tick":
 		tick(slices.Contains(os.Args, "stubborn"))
+	case "lines":
+		lines()
 	case "get":
 		get()
 	case "load":
@@ -106,6 +109,15 @@ func tick(stubborn bool) {
 	}
 	for ; ; time.Sleep(100 * time.Millisecond) {
 		fmt.Println(time.Now().UnixMilli())
+	}
+}
+
+func lines() {
+	for number, began := 0, time.Now(); ; number++ {
+		if number%20 == 0 {
+			time.Sleep(time.Until(began.Add(time.Duration(number) * time.Millisecond)))
+		}
+		fmt.Println(number)
 	}
 }
 
