@@ -17,6 +17,7 @@
 //! - [`federation`], [`member`], [`policy`], [`workload`], [`conditions`]: the status of each object, as pure
 //!   functions. [`grants`]: how the grants that the policies' status lists stand.
 //!   [`checkpoint`]: what most voters signed.
+//! - [`profiles`]: a `ClusterProfile` for each member, where that CRD is installed.
 //! - [`refused`]: objects that the API server refuses to hold. [`number`]: numbers of the ledger in the API's types.
 
 mod changes;
@@ -28,6 +29,7 @@ mod grants;
 mod member;
 mod number;
 mod policy;
+mod profiles;
 mod refused;
 mod reporter;
 mod standing;

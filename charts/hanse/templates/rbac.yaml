@@ -191,6 +191,13 @@ rules:
     resources: [dnsendpoints]
     verbs: [get, create, patch]
   {{- end }}
+  # One ClusterProfile per member, where that CRD is installed.
+  - apiGroups: [multicluster.x-k8s.io]
+    resources: [clusterprofiles]
+    verbs: [list, watch, create, update, delete]
+  - apiGroups: [multicluster.x-k8s.io]
+    resources: [clusterprofiles/status]
+    verbs: [update]
   # `kubectl hanse invite` creates a Secret as a request. The operator writes the invitation into it.
   - apiGroups: [""]
     resources: [secrets]

@@ -24,7 +24,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{Failures, agenda::Agenda};
+use super::{CallError, Failures, agenda::Agenda};
 
 /// The namespace (empty for cluster-scoped kinds) and name of an object.
 pub(crate) type ObjectKey = (String, String);
@@ -245,6 +245,35 @@ where
             }
             if let Ok(event) = event {
                 self.take_in(event, &mut listing);
+            }
+        }
+    }
+}
+
+impl<K, H> Watched<K, H>
+where
+    K: Resource + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+    H: Held<K>,
+{
+    /// Watches until the first failure, and returns it without logging: for a kind that may be absent or forbidden.
+    pub(crate) async fn keep_until_failure(
+        &self,
+        api: Api<DeserializeGuard<K>>,
+        config: watcher::Config,
+    ) -> CallError {
+        let events = watcher(api, config);
+        pin_mut!(events);
+        let mut listing = BTreeMap::new();
+        loop {
+            match events.next().await {
+                Some(Ok(event)) => self.take_in(event, &mut listing),
+                Some(Err(
+                    watcher::Error::InitialListFailed(error)
+                    | watcher::Error::WatchStartFailed(error)
+                    | watcher::Error::WatchFailed(error),
+                )) => return error.into(),
+                Some(Err(other)) => return CallError::Unavailable(other.to_string()),
+                None => return CallError::Unavailable("the watch ended".to_owned()),
             }
         }
     }

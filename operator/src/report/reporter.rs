@@ -18,7 +18,7 @@ use super::{
     changes::Changes,
     federation,
     grants::{Guests, Uses, published},
-    member, policy,
+    member, policy, profiles,
     refused::Refused,
     standing::{Standing, differs},
     workloads::Workloads,
@@ -67,7 +67,10 @@ pub async fn run(
         refused: Refused::default(),
     };
     // Boxed because the writes of every kind make this future large.
-    stop.run_until_cancelled(Box::pin(reporter.keep())).await;
+    tokio::join!(
+        stop.run_until_cancelled(Box::pin(reporter.keep())),
+        Box::pin(profiles::run(cluster, uplink, stop)),
+    );
 }
 
 struct Reporter<'a> {
