@@ -217,6 +217,13 @@ metrics:
     labels: {}
     # URL under which docs/runbooks is published. Each alert links to its page there.
     runbookUrl: ""
+  # A ConfigMap with the label grafana_dashboard: "1", which the Grafana of kube-prometheus-stack loads.
+  grafanaDashboard:
+    enabled: false
+    # Namespace of the ConfigMap. Empty: the namespace of the release.
+    namespace: ""
+    labels: {}
+    annotations: {}
 
 podAnnotations: {}
 podLabels: {}

@@ -115,3 +115,24 @@ spec:
             {{- include "hanse.runbook" (list .runbookUrl "data-not-protected") | nindent 12 }}
 {{- end }}
 {{- end }}
+{{- with .Values.metrics.grafanaDashboard }}
+{{- if .enabled }}
+---
+# Grafana's sidecar finds it by the label grafana_dashboard.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "hanse.fullname" $ }}-grafana
+  namespace: {{ .namespace | default $.Release.Namespace | quote }}
+  labels:
+    {{- include "hanse.labels" $ | nindent 4 }}
+    {{- mergeOverwrite (dict "grafana_dashboard" "1") (.labels | default dict) | toYaml | nindent 4 }}
+  {{- with .annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+data:
+  hanse.json: |
+    {{- $.Files.Get "files/grafana-dashboard.json" | trim | nindent 4 }}
+{{- end }}
+{{- end }}
