@@ -5,7 +5,7 @@ use hanse_crds::names::DEFAULT_NAMESPACE;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::{
-    audit, backup, check, completion, connect, cordon, data, diff, drain, explain,
+    audit, backup, check, completion, connect, cordon, dashboard, data, diff, drain, explain,
     failure::Failure, history, invite, logs, members, outages, output::Streams, pods, rebalance,
     recover, restore, revoke, rotate_key, simulate, status, vote, wrap,
 };
@@ -33,6 +33,7 @@ pub(crate) struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     Status(status::Status),
+    Dashboard(dashboard::Dashboard),
     Check(check::Check),
     Members(members::Members),
     Pods(pods::Pods),
@@ -83,6 +84,7 @@ impl Arguments {
         let usual = namespace.or(Some(&of_context));
         match self.command {
             Command::Status(status) => status::run(client, namespace, &status, streams).await,
+            Command::Dashboard(asked) => dashboard::run(client, namespace, &asked, streams).await,
             Command::Check(check) => check::run(client, of_operator, &check, streams).await,
             Command::Completion(asked) => completion::run(Self::command(), &asked, streams),
             Command::Members(members) => members::run(client, &members, streams).await,

@@ -25,7 +25,7 @@ pub(crate) struct Connection {
     /// Kubeconfig context to use. Defaults to the current context.
     #[arg(long, global = true)]
     context: Option<String>,
-    /// `status`: show only workloads of this namespace. `explain`, `history`, `diff`, `rebalance`, `wrap`: the namespace of the workload. `invite`,
+    /// `status`, `dashboard`: show only workloads of this namespace. `pods`, `logs`, `events`, `explain`, `history`, `diff`, `rebalance`, `wrap`: the namespace of the workload. `invite`,
     /// `check`, `revoke`, `drain`, `backup`, `restore`: the operator's namespace, hanse-system unless given. Others: ignored.
     #[arg(short, long, global = true)]
     pub(crate) namespace: Option<String>,

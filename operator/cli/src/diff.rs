@@ -8,15 +8,14 @@ use hanse_core::{
     trial::{Alike, Effect},
 };
 use hanse_crds::{FederatedWorkload, Question};
-use kube::{Api, Client, ResourceExt};
+use kube::{Client, ResourceExt};
 use serde::Serialize;
 use serde_json::{Value, json};
 use similar::TextDiff;
 
 use crate::{
-    failure::{Asked, Failure},
-    federation::{self, WORKLOADS},
-    file,
+    failure::Failure,
+    federation, file,
     input::Input,
     output::{Format, Streams},
     prose::clean,
@@ -145,12 +144,7 @@ async fn workloads(
     }
     let named = diff.workload.as_deref().unwrap_or_default();
     let (namespace, name) = question::workload(Some(namespace), named);
-    let api: Api<FederatedWorkload> = Api::namespaced(client.clone(), &namespace);
-    let asked = Asked::of("get", WORKLOADS).within(&namespace);
-    let found = federation::answer(asked, api.get_opt(&name)).await?;
-    found
-        .map(|found| vec![found])
-        .ok_or(Failure::NoWorkload { namespace, name })
+    Ok(vec![federation::workload(client, &namespace, &name).await?])
 }
 
 /// What its hosts say of a workload.

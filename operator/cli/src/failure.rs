@@ -127,6 +127,12 @@ pub(crate) enum Failure {
     Unanswered { hosts: usize },
     #[error("no container has such a log: `kubectl hanse pods` lists the pods")]
     NoLogs,
+    #[error("failed to listen on 127.0.0.1:{port}")]
+    Listen {
+        port: u16,
+        #[source]
+        source: io::Error,
+    },
     #[error("interrupted")]
     Interrupted,
 }
@@ -237,6 +243,7 @@ impl Failure {
             | Self::NoWorkload { .. }
             | Self::Unanswered { .. }
             | Self::NoLogs
+            | Self::Listen { .. }
             | Self::ReadFile { .. }
             | Self::WriteFile { .. }
             | Self::Encrypt { .. }
@@ -292,9 +299,10 @@ impl Failure {
                  cluster's own member with an asterisk."
                     .into()
             }
+            Self::Listen { .. } => "Choose another port with --port, or omit it for a free port.".into(),
             Self::TimedOut { hint, .. } => hint.clone(),
             Self::Failing
-| Self::ChecksFailed { .. }
+            | Self::ChecksFailed { .. }
             | Self::HasQuorum
             | Self::Revoked
             | Self::WouldFail { .. }
@@ -307,7 +315,9 @@ impl Failure {
             | Self::Unverified { .. }
             | Self::Confirm { .. }
             | Self::Data { .. }
-            | Self::Unanswered { .. } | Self::NoLogs | Self::Declined
+            | Self::Unanswered { .. }
+            | Self::NoLogs
+            | Self::Declined
             | Self::Request { .. }
             | Self::Write { .. }
             | Self::Interrupted => return None,

@@ -129,6 +129,24 @@ pub(crate) async fn workloads(
     }
 }
 
+/// One workload of this cluster's owner.
+pub(crate) async fn workload(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<FederatedWorkload, Failure> {
+    let api: Api<FederatedWorkload> = Api::namespaced(client.clone(), namespace);
+    let found = answer(
+        Asked::of("get", WORKLOADS).within(namespace),
+        api.get_opt(name),
+    )
+    .await?;
+    found.ok_or_else(|| Failure::NoWorkload {
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+    })
+}
+
 /// The answer to `request`, within the time one may take.
 pub(crate) async fn answer<T>(
     asked: Asked,

@@ -8,7 +8,7 @@ use clap::Args;
 use flate2::read::GzDecoder;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use hanse_core::inspection::{Denial, Query, Response};
-use hanse_crds::{FederatedWorkload, Inspection, InspectionSpec, InspectionStatus};
+use hanse_crds::{Inspection, InspectionSpec, InspectionStatus};
 use kube::{Api, Client, ResourceExt as _, api::PostParams};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -63,25 +63,27 @@ impl Inspector {
     pub(crate) fn new(client: Client, namespace: Option<&str>, selection: &Selection) -> Self {
         let (namespace, workload) = question::workload(namespace, &selection.workload);
         Self {
-            client,
-            namespace,
-            workload,
             members: selection.member.iter().cloned().collect(),
             patience: selection.timeout,
+            ..Self::of(client, &namespace, &workload)
+        }
+    }
+
+    /// For all hosts of a workload, with few retries.
+    pub(crate) fn of(client: Client, namespace: &str, workload: &str) -> Self {
+        Self {
+            client,
+            namespace: namespace.to_owned(),
+            workload: workload.to_owned(),
+            members: BTreeSet::new(),
+            patience: 3 * RETRY_AFTER,
             identity: Identity::generate(),
         }
     }
 
     /// The selected members, or else the current hosts and standbys of the workload.
     pub(crate) async fn hosts(&self) -> Result<BTreeSet<String>, Failure> {
-        let api: Api<FederatedWorkload> = Api::namespaced(self.client.clone(), &self.namespace);
-        let asked = Asked::of("get", federation::WORKLOADS).within(&self.namespace);
-        let workload = federation::answer(asked, api.get_opt(&self.workload))
-            .await?
-            .ok_or_else(|| Failure::NoWorkload {
-                namespace: self.namespace.clone(),
-                name: self.workload.clone(),
-            })?;
+        let workload = federation::workload(&self.client, &self.namespace, &self.workload).await?;
         if !self.members.is_empty() {
             return Ok(self.members.clone());
         }

@@ -15,6 +15,7 @@
 //!                           diff     objects ──► differences ──► text, JSON or YAML  (pure after the reading)
 //!                           explain, history, simulate   ConfigMap ──► operator ──► leader ──► text, JSON or YAML
 //!                           pods, logs, events   Inspection ──► operator ──► leader ──► host ──► encrypted response
+//!                           dashboard   watches, and the questions above ──► a web page on loopback
 //!           └─► wrap        files ──► FederatedWorkload                              (asks no cluster)
 //! ```
 //!
@@ -38,6 +39,7 @@ mod confirm;
 mod connect;
 mod container;
 mod cordon;
+mod dashboard;
 mod data;
 mod diff;
 mod drain;

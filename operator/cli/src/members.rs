@@ -41,7 +41,7 @@ pub(crate) async fn run(
 /// One member.
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Row {
+pub(crate) struct Row {
     name: String,
     /// Whether it is the cluster that the client is connected to.
     this: bool,
@@ -61,7 +61,7 @@ struct Row {
     key: Option<String>,
 }
 
-fn rows(federation: &Federation, members: Vec<Member>) -> Vec<Row> {
+pub(crate) fn rows(federation: &Federation, members: Vec<Member>) -> Vec<Row> {
     let this = federation
         .status
         .as_ref()

@@ -48,7 +48,7 @@ pub(crate) struct About {
 }
 
 /// Options for querying the operator.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct Asking {
     /// The namespace of the operator.
     #[arg(long, value_name = "NAMESPACE", default_value = DEFAULT_NAMESPACE)]
@@ -113,18 +113,7 @@ pub(crate) async fn ask(
 /// The request for `question`. Files of the user may hold Secrets, so they are encrypted to the operator if it has published a key.
 async fn encrypted(client: &Client, question: &Question) -> Result<ConfigMap, Failure> {
     let mut map = request(question);
-    let objects = match question {
-        Question::Diff { workload } => slice::from_ref(workload),
-        Question::Simulate { objects, .. } => objects,
-        _ => &[],
-    };
-    let mut manifests = objects
-        .iter()
-        .filter_map(|it| it["spec"]["manifests"].as_array())
-        .flatten();
-    if !manifests.any(|it| {
-        it["kind"] == "Secret" || it["metadata"]["annotations"][SEAL_ANNOTATION] == "true"
-    }) {
+    if !has_secrets(question) {
         return Ok(map);
     }
     if let Some(key) = federation::federation(client)
@@ -142,6 +131,20 @@ async fn encrypted(client: &Client, question: &Question) -> Result<ConfigMap, Fa
         );
     }
     Ok(map)
+}
+
+fn has_secrets(question: &Question) -> bool {
+    let objects = match question {
+        Question::Diff { workload } => slice::from_ref(workload),
+        Question::Simulate { objects, .. } => objects,
+        _ => &[],
+    };
+    let lists = objects
+        .iter()
+        .filter_map(|it| it["spec"]["manifests"].as_array());
+    lists.flatten().any(|it| {
+        it["kind"] == "Secret" || it["metadata"]["annotations"][SEAL_ANNOTATION] == "true"
+    })
 }
 
 fn request(question: &Question) -> ConfigMap {

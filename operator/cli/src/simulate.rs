@@ -17,6 +17,7 @@ use crate::{
     output::{Format, Streams},
     prose::{clean, count, wrap},
     question::{self, Asking},
+    status::Safety,
     table::{Cell, Mood, Paint, Table},
 };
 
@@ -162,9 +163,22 @@ fn workloads(simulation: &Simulation) -> Table {
 }
 
 fn headline(simulation: &Simulation, paint: Paint) -> String {
+    let (safety, words) = verdict(simulation);
+    let (mood, label) = match safety {
+        Safety::Safe => (Mood::Good, "SAFE"),
+        Safety::AtRisk => (Mood::Warning, "AT RISK"),
+        Safety::Failing => (Mood::Bad, "FAILS"),
+    };
+    paint.text(mood, &format!("{label}: {words}")) + "\n"
+}
+
+/// The safety of the workloads after the simulated change, and a sentence that sums it up.
+pub(crate) fn verdict(simulation: &Simulation) -> (Safety, String) {
     if let Some(gap) = &simulation.no_quorum {
-        let words = format!("FAILS: {gap}: nothing would move\n");
-        return paint.text(Mood::Bad, &clean(&words)) + "\n";
+        return (
+            Safety::Failing,
+            clean(&format!("{gap}: nothing would move")),
+        );
     }
     let workloads = || simulation.workloads.values();
     let moved = workloads().filter(|it| !it.moves.is_empty()).count();
@@ -173,23 +187,28 @@ fn headline(simulation: &Simulation, paint: Paint) -> String {
         moved => count(moved, "workload"),
     };
     let at_risk = workloads().filter(|it| it.survives.1.is_none()).count();
-    let (mood, words) = if simulation.failing > 0 {
+    if simulation.failing > 0 {
         let failing = count(simulation.failing, "workload");
-        let words = format!("FAILS: {failing} would not run as it should");
-        (Mood::Bad, words)
+        (
+            Safety::Failing,
+            format!("{failing} would not run as it should"),
+        )
     } else if at_risk > 0 {
         let at_risk = count(at_risk, "workload");
-        let words = format!(
-            "AT RISK: {moved} would move, and all would run; {at_risk} would not survive a further loss"
-        );
-        (Mood::Warning, words)
+        (
+            Safety::AtRisk,
+            format!(
+                "{moved} would move, and all would run; {at_risk} would not survive a further loss"
+            ),
+        )
     } else if simulation.workloads.is_empty() {
-        (Mood::Good, "SAFE: nothing would change".to_owned())
+        (Safety::Safe, "nothing would change".to_owned())
     } else {
-        let words = format!("SAFE: {moved} would move, and all would run");
-        (Mood::Good, words)
-    };
-    paint.text(mood, &words) + "\n"
+        (
+            Safety::Safe,
+            format!("{moved} would move, and all would run"),
+        )
+    }
 }
 
 /// Such as `bergen 2→0, riga 1→3`.

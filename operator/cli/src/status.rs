@@ -6,6 +6,7 @@ use clap::Args;
 use hanse_crds::{FederatedWorkload, Federation, Member};
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;
+use serde::Serialize;
 use tokio::time::timeout;
 
 use crate::{
@@ -21,8 +22,9 @@ mod report;
 mod screen;
 mod wait;
 
-use finding::Safety;
+pub(crate) use finding::Safety;
 use report::Report;
+pub(crate) use report::WorkloadRow;
 use wait::Wait;
 
 const EXIT_CODES: &str = "Exit codes: 1 if the answer is FAILING, 124 if --wait timed out; the \
@@ -104,6 +106,20 @@ async fn read(client: &Client, namespace: Option<&str>) -> Result<Report, Failur
         workloads,
     };
     Ok(Report::of(objects, now))
+}
+
+/// The report about the federation and its members, as `-o json` prints it.
+pub(crate) fn without_workloads(
+    federation: Federation,
+    members: Vec<Member>,
+    now: Timestamp,
+) -> impl Serialize {
+    let objects = Objects {
+        federation,
+        members,
+        workloads: Vec::new(),
+    };
+    Report::of(objects, now)
 }
 
 /// Writes the report. A reader that closes the pipe early, as `head` does, has no effect on the exit code.

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 /// Ordered from good to bad.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) enum Safety {
+pub(crate) enum Safety {
     /// Everything runs, and continues to run when any one member is lost.
     Safe,
     /// Everything runs, and one more loss would stop some of it.

@@ -42,16 +42,16 @@ pub(super) struct MemberCounts {
 
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct WorkloadRow {
-    pub(super) namespace: String,
-    pub(super) name: String,
-    pub(super) mode: PlacementMode,
-    pub(super) ready: i32,
-    pub(super) desired: i32,
-    pub(super) survives: Option<Survives>,
+pub(crate) struct WorkloadRow {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+    pub(crate) mode: PlacementMode,
+    pub(crate) ready: i32,
+    pub(crate) desired: i32,
+    pub(crate) survives: Option<Survives>,
     /// Whether a failover would keep the data of its claims; absent without claims.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) protected: Option<bool>,
+    pub(crate) protected: Option<bool>,
     /// What "never two copies" rests on; absent where it is not promised.
     pub(super) fencing: Option<Fencing>,
     pub(super) epoch: Option<i64>,
@@ -66,7 +66,7 @@ pub(super) struct WorkloadRow {
     pub(super) lacks_standbys: Option<String>,
     /// The condition that says most about why it is not healthy.
     pub(super) because: Option<Because>,
-    pub(super) placements: Vec<PlacementStatus>,
+    pub(crate) placements: Vec<PlacementStatus>,
     /// The members that are ready to take over.
     pub(super) standbys: Vec<StandbyStatus>,
     pub(super) excluded: Vec<Exclusion>,
@@ -148,7 +148,7 @@ fn lost(members: &[Member]) -> Vec<LostMember> {
 }
 
 impl WorkloadRow {
-    fn of(workload: &FederatedWorkload) -> Self {
+    pub(crate) fn of(workload: &FederatedWorkload) -> Self {
         let status = workload.status.clone().unwrap_or_default();
         let because = explanation(&status.conditions);
         let mut conditions = status.conditions.iter();
@@ -193,6 +193,21 @@ impl WorkloadRow {
         }
     }
 
+    /// The safety of a workload that is not safe, and the reason in full.
+    pub(crate) fn problem(&self) -> Option<(Safety, String)> {
+        match &self.because {
+            Some(because) => Some((
+                Safety::Failing,
+                format!("{}: {}", because.reason, because.message),
+            )),
+            None => Some((Safety::AtRisk, self.risk()?.clone())),
+        }
+    }
+
+    fn risk(&self) -> Option<&String> {
+        self.at_risk.as_ref().or(self.lacks_standbys.as_ref())
+    }
+
     fn finding(&self) -> Option<Finding> {
         let name = format!("{}/{}", self.namespace, self.name);
         if let Some(because) = &self.because {
@@ -202,7 +217,7 @@ impl WorkloadRow {
                 message,
             });
         }
-        let at_risk = self.at_risk.as_ref().or(self.lacks_standbys.as_ref())?;
+        let at_risk = self.risk()?;
         Some(Finding {
             safety: Safety::AtRisk,
             message: format!("{name} {at_risk}"),
