@@ -49,6 +49,8 @@ pub const VERIFIED: &str = "Verified";
 
 /// The reason of the `Federation` conditions that fail because this member was revoked.
 pub const REVOKED: &str = "Revoked";
+/// The reason of [`SYNCED`] on the object of a workload that another cluster has deleted.
+pub const DELETED_ELSEWHERE: &str = "DeletedElsewhere";
 
 /// The latest observation of one aspect of an object's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]

@@ -20,6 +20,9 @@ pub const ADOPTED_ANNOTATION: &str = "hanse.dev/adopted";
 /// Annotation of a user on an existing object: the workload, as `OWNER/NAMESPACE/NAME`, that may take it over with `spec.adopt`.
 pub const ADOPTABLE_BY_ANNOTATION: &str = "hanse.dev/adoptable-by";
 
+/// Annotation of a user on a workload: with the value [`TRUE`], several clusters apply it from one repository, and only its home proposes edits.
+pub const GITOPS_ANNOTATION: &str = "hanse.dev/gitops";
+
 /// Annotation of a user on a workload: `Orphan` leaves its objects in the hosts when it is deleted.
 pub const ON_DELETE_ANNOTATION: &str = "hanse.dev/on-delete";
 

@@ -20,7 +20,8 @@
 //! Each module compares what the API server has with what the ledger has and proposes the difference; none keeps
 //! events. [`edit`] decides about a workload, [`round`] executes the decision, [`copy`] writes the
 //! copy of it, [`memory`] is the state kept between
-//! rounds. [`level`] says what the federation can be told. This cluster's own grants and attributes, read from the watches, are published through [`terms`], because a
+//! rounds. [`gitops`] has the rules for objects that several clusters apply from one repository.
+//! [`level`] says what the federation can be told. This cluster's own grants and attributes, read from the watches, are published through [`terms`], because a
 //! host decides by its own API server's objects only.
 //!
 //! Not here: status. `report` writes the status of a workload; it receives the problems of objects through
@@ -54,6 +55,7 @@ mod edit;
 mod editable;
 #[cfg(test)]
 pub(crate) mod fixture;
+mod gitops;
 mod guest_namespaces;
 pub(crate) mod hosting_policy;
 mod inspections;
@@ -77,6 +79,7 @@ mod timings;
 mod workloads;
 
 pub use capacity::report_capacity;
+pub use gitops::Divergence;
 pub use problems::{Accepted, Notes, Problem, Problems};
 pub use readers::CircleReaders;
 pub use terms::{Publication, Terms, TermsSender, terms};
@@ -89,6 +92,8 @@ pub struct AllProblems {
     pub workloads: Problems<WorkloadKey>,
     /// The generation of each workload that the ledger has.
     pub accepted: Accepted<WorkloadKey>,
+    /// The `GitOps` objects that differ from the ledger.
+    pub divergences: Notes<WorkloadKey, Divergence>,
     /// The members that can open the Secrets of each workload.
     pub readers: Notes<WorkloadKey, CircleReaders>,
     /// The problem of a request to change the federation's timings.

@@ -24,6 +24,7 @@ mod changes;
 mod checkpoint;
 mod conditions;
 mod data;
+mod divergence;
 mod federation;
 mod grants;
 mod member;

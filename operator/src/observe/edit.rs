@@ -34,6 +34,8 @@ use hanse_crds::{FederatedWorkload, names};
 use kube::ResourceExt;
 use tokio::time::Instant;
 
+use super::gitops::Lag;
+
 /// Annotation on a workload: the federation whose generation [`names::SYNCED_ANNOTATION`] names.
 pub(crate) const FEDERATION_ANNOTATION: &str = "hanse.dev/federation";
 
@@ -132,7 +134,7 @@ pub(crate) enum Eviction {
 }
 
 /// What this process did for an object and the watch or the slice may not show yet.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Memory {
     /// What it last wrote into the object.
     pub(crate) synced: Option<Synced>,
@@ -144,6 +146,8 @@ pub(crate) struct Memory {
     pub(crate) evicted: Option<Eviction>,
     /// The index at which the ledger accepted its removal; an older slice does not show the removal.
     pub(crate) decided: u64,
+    /// The ledger's versions since a `GitOps` object last equalled it.
+    pub(crate) lag: Lag,
 }
 
 /// The slice's row of one workload.
@@ -165,7 +169,7 @@ impl<'a> View<'a> {
     }
 
     /// Whether the ledger may lack what was committed at this generation, though nobody removed it.
-    fn may_lack(&self, generation: Generation) -> bool {
+    pub(super) fn may_lack(&self, generation: Generation) -> bool {
         let succession = self.succession;
         succession.is_some_and(|it| (it.lacks..it.index).contains(&generation.0))
     }
@@ -340,7 +344,12 @@ fn with_spec(
     }
 }
 
-fn propose(object: &Written, base: Generation, memory: &Memory, spec: &WorkloadSpec) -> Decision {
+pub(super) fn propose(
+    object: &Written,
+    base: Generation,
+    memory: &Memory,
+    spec: &WorkloadSpec,
+) -> Decision {
     match &memory.rejected {
         Some((digest, message)) if *digest == spec.digest() => Decision::Invalid {
             message: message.clone(),

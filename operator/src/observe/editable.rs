@@ -11,6 +11,9 @@ use serde_json::{Value, json};
 /// The field manager of that second write, and of kubectl's annotation.
 pub(super) const CLIENT_SIDE_MANAGER: &str = "kubectl-client-side-apply";
 
+/// The default field manager of `kubectl apply --server-side`.
+const SERVER_SIDE_MANAGER: &str = "kubectl";
+
 /// Annotation on a copy: the `metadata.generation` whose `spec` was handed over.
 const HANDED_OVER: &str = "hanse.dev/handed-over";
 
@@ -38,8 +41,11 @@ pub(super) fn hand_over(copy: &FederatedWorkload) -> Value {
         .filter(|it| it.manager.as_deref() == Some(names::FIELD_MANAGER));
     if let Some(spec) = own.find_map(|it| it.fields_v1.as_mut()?.0.as_object_mut()?.remove(SPEC)) {
         give(&mut entries, spec);
-        metadata["managedFields"] = json!(entries);
         metadata["annotations"][LAST_APPLIED] = json!(last_applied(copy));
+    }
+    give_to_gitops(&mut entries);
+    if entries != copy.managed_fields() {
+        metadata["managedFields"] = json!(entries);
     }
     json!({"metadata": metadata})
 }
@@ -55,13 +61,40 @@ fn give(entries: &mut Vec<ManagedFieldsEntry>, spec: Value) {
     {
         Some(FieldsV1(fields)) => unite(&mut fields[SPEC], spec),
         None => entries.push(ManagedFieldsEntry {
-            manager: Some("kubectl".to_owned()),
+            manager: Some(SERVER_SIDE_MANAGER.to_owned()),
             operation: Some("Apply".to_owned()),
             api_version: Some(names::API_VERSION.to_owned()),
             fields_type: Some("FieldsV1".to_owned()),
             fields_v1: Some(FieldsV1(json!({SPEC: spec}))),
             ..ManagedFieldsEntry::default()
         }),
+    }
+}
+
+/// Moves kubectl's fields of `spec` to the manager that applies the `GitOps` annotation. Its commits could not remove a field that kubectl shares.
+fn give_to_gitops(entries: &mut [ManagedFieldsEntry]) {
+    let annotation = format!("f:{}", names::GITOPS_ANNOTATION);
+    let (mut kubectl, mut controller) = (None, None);
+    for entry in entries
+        .iter_mut()
+        .filter(|it| it.operation.as_deref() == Some("Apply"))
+    {
+        let Some(FieldsV1(fields)) = &mut entry.fields_v1 else {
+            continue;
+        };
+        if fields["f:metadata"]["f:annotations"]
+            .get(&annotation)
+            .is_some()
+        {
+            controller = Some(fields);
+        } else if entry.manager.as_deref() == Some(SERVER_SIDE_MANAGER) {
+            kubectl = fields.as_object_mut();
+        }
+    }
+    if let Some(controller) = controller
+        && let Some(spec) = kubectl.and_then(|it| it.remove(SPEC))
+    {
+        unite(&mut controller[SPEC], spec);
     }
 }
 

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::{
     answered::PROPOSE_AGAIN,
     edit::{Decision, FEDERATION_ANNOTATION, Memory, Synced},
-    editable,
+    editable, gitops,
     memory::Memories,
     problems::{Accepted, Problem, Problems},
     sealing::Sealing,
@@ -185,7 +185,7 @@ impl Round<'_> {
         Step::Finished(Next::After(PROPOSE_AGAIN))
     }
 
-    async fn hand_over(&self, copy: &FederatedWorkload) -> Result<Step, RoundError> {
+    pub(super) async fn hand_over(&self, copy: &FederatedWorkload) -> Result<Step, RoundError> {
         let (api, name) = (self.api(), self.key.name.as_str());
         // Only the answer to a write is kept with its `managedFields`.
         let whole = match copy.metadata.managed_fields {
@@ -229,7 +229,7 @@ impl Round<'_> {
         self.patch(&patch).await
     }
 
-    async fn patch(&self, patch: &serde_json::Value) -> Result<(), RoundError> {
+    pub(super) async fn patch(&self, patch: &serde_json::Value) -> Result<(), RoundError> {
         let (api, params, patch) = (self.api(), merging(), Patch::Merge(patch));
         let call = api.patch(self.key.name.as_str(), &params, &patch);
         // If the object was deleted meanwhile, there is nothing to write.
@@ -337,10 +337,11 @@ impl Round<'_> {
         synced: Synced,
     ) -> Result<(), RoundError> {
         self.memories.note_synced(self.at, object, Some(synced));
-        let patch = json!({"metadata": {
-            "uid": object.metadata.uid,
-            "annotations": self.annotations(synced),
-        }});
+        let mut annotations = self.annotations(synced);
+        if gitops::is_enabled(object) {
+            annotations.extend([gitops::record(object)]);
+        }
+        let patch = json!({"metadata": {"uid": object.metadata.uid, "annotations": annotations}});
         self.patch(&patch).await
     }
 

@@ -51,6 +51,14 @@ pub(super) fn circle_of(key: &WorkloadKey, spec: &WorkloadSpec) -> Option<Circle
     })
 }
 
+/// A reference as the ledger has it, with its source and values.
+fn stored_reference(stored: &WorkloadSpec, reference: &Manifest) -> Option<Manifest> {
+    let mut manifests = stored.manifests.iter();
+    manifests
+        .find(|it| it.id() == reference.id() && it.reference_source().is_some())
+        .cloned()
+}
+
 impl<'a> Sealing<'a> {
     pub(super) fn new(cluster: &'a Cluster, uplink: &'a Uplink) -> Self {
         Self {
@@ -110,6 +118,31 @@ impl<'a> Sealing<'a> {
         Ok(draft.spec)
     }
 
+    /// Whether `written` is the version `stored`, wherever its references were read. `None` if the key for its values is not available now.
+    pub(super) async fn equals(
+        &self,
+        key: &WorkloadKey,
+        written: &WorkloadSpec,
+        stored: &WorkloadSpec,
+    ) -> Option<bool> {
+        let mut spec = written.clone();
+        for reference in spec
+            .manifests
+            .iter_mut()
+            .filter(|it| it.reference_source().is_some())
+        {
+            match stored_reference(stored, reference) {
+                Some(read) => *reference = read,
+                None => return Some(false),
+            }
+        }
+        match self.without_values(key, spec, Some(stored)).await {
+            Ok(draft) => Some(draft.is_sealed() && draft.spec == *stored),
+            Err(SealError::Unanswered) => None,
+            Err(_) => Some(false),
+        }
+    }
+
     async fn draft(
         &self,
         key: &WorkloadKey,
@@ -117,6 +150,15 @@ impl<'a> Sealing<'a> {
         stored: Option<&WorkloadSpec>,
     ) -> Result<Draft, SealError> {
         self.read_references(key, &mut spec, stored)?;
+        self.without_values(key, spec, stored).await
+    }
+
+    async fn without_values(
+        &self,
+        key: &WorkloadKey,
+        mut spec: WorkloadSpec,
+        stored: Option<&WorkloadSpec>,
+    ) -> Result<Draft, SealError> {
         if !spec.has_secrets() || !self.uplink.is_strict() {
             return Ok(Draft {
                 spec,
@@ -199,13 +241,7 @@ impl<'a> Sealing<'a> {
             if !self.uplink.is_strict() {
                 return Err(SealError::Refused("`references` needs level 3, which the federation gets when all voters are upgraded".into()));
             }
-            let kept = || {
-                stored?
-                    .manifests
-                    .iter()
-                    .find(|it| it.id() == manifest.id() && it.reference_source().is_some())
-                    .cloned()
-            };
+            let kept = || stored_reference(stored?, manifest);
             let Some(read) = kept()
                 .filter(|it| self.is_read_elsewhere(it))
                 .or_else(|| self.shareable.read(manifest, &key.namespace, here))

@@ -4,7 +4,7 @@
 //! ([`round`](super::round)), decide again until nothing is left to do. Rounds of one workload never overlap, so the
 //! next round finds in [`Memories`] what a round wrote even before the watch shows it.
 
-use std::{collections::BTreeSet, fmt::Debug, sync::Arc};
+use std::{collections::BTreeSet, fmt::Debug, ops::ControlFlow, sync::Arc};
 
 use hanse_core::{
     id::{MemberName, WorkloadKey},
@@ -24,7 +24,8 @@ use tokio_util::sync::CancellationToken;
 use super::{
     AllProblems,
     definitions::Definitions,
-    edit::{Decision, Eviction, Memory, View, Written, decide, newest},
+    edit::{Decision, Eviction, Memory, Synced, View, Written, decide, newest},
+    gitops::Divergence,
     guest_namespaces::GuestNamespaces,
     memory::Memories,
     problems::{Accepted, Notes, Problem, Problems},
@@ -48,6 +49,7 @@ use crate::{
 
 mod proven;
 mod renew;
+mod takeover;
 
 /// Workloads processed at once. Each waits most of the time for the API server or the ledger.
 const ROUNDS_AT_ONCE: usize = 64;
@@ -75,6 +77,7 @@ pub(super) async fn run(
         definitions,
         problems: &problems.workloads,
         accepted: &problems.accepted,
+        divergences: &problems.divergences,
         memories: Memories::default(),
         sealing,
         readers: &problems.readers,
@@ -141,6 +144,7 @@ struct Observer<'a> {
     definitions: &'a Definitions,
     problems: &'a Problems<WorkloadKey>,
     accepted: &'a Accepted<WorkloadKey>,
+    divergences: &'a Notes<WorkloadKey, Divergence>,
     sealing: &'a Sealing<'a>,
     readers: &'a Notes<WorkloadKey, CircleReaders>,
     memories: Memories,
@@ -162,6 +166,7 @@ impl Observer<'_> {
             match (&seen, &newest) {
                 (Some(seen), Some(newest)) => {
                     agenda.mark_all(newest.changed_workloads(seen).map(object_key));
+                    self.mark_takeovers(seen, newest, agenda);
                     let key =
                         |slice: &Slice| slice.members.get(&self.cluster.member).map(|row| row.key);
                     if newest.federation.level != seen.federation.level || key(newest) != key(seen)
@@ -318,6 +323,26 @@ impl Observer<'_> {
             owned,
             object: object.as_deref(),
         };
+        let screened = self.screen_gitops(&round, &slice, written.as_ref(), decision);
+        match Box::pin(screened).await? {
+            ControlFlow::Break(step) => Ok(step),
+            ControlFlow::Continue(decision) => {
+                let synced = newest(written.as_ref().and_then(|it| it.synced), memory.synced);
+                self.act(&round, &slice, decision, synced, written).await
+            }
+        }
+    }
+
+    /// Executes a decision if the ledger's word for it is proven. `synced` is the newest mark of the object.
+    async fn act(
+        &self,
+        round: &Round<'_>,
+        slice: &Slice,
+        decision: Decision,
+        synced: Option<Synced>,
+        written: Option<Written>,
+    ) -> Result<Step, RoundError> {
+        let key = round.key;
         if let Decision::Put { spec, .. } = &decision
             && let Some(number) = slice.misspelt_name(key, spec)
         {
@@ -327,16 +352,15 @@ impl Observer<'_> {
             round.complain("InvalidSpec", message);
             return Ok(Step::Finished(Next::Retry));
         }
-        let synced = newest(written.as_ref().and_then(|it| it.synced), memory.synced);
         if !self
-            .is_proven(&round, &slice, &decision, synced.map(|it| it.generation))
+            .is_proven(round, slice, &decision, synced.map(|it| it.generation))
             .await
         {
             return Ok(Step::Finished(Next::Retry));
         }
         match (decision, synced, written) {
             (Decision::Settled, Some(synced), _) => {
-                match Box::pin(self.renew(&round, &slice, synced)).await? {
+                match Box::pin(self.renew(round, slice, synced)).await? {
                     Some(step) => {
                         self.accepted
                             .set(key, round.object.and_then(|it| it.metadata.generation));
@@ -348,7 +372,7 @@ impl Observer<'_> {
             (overrule @ Decision::Overrule { .. }, _, Some(written)) => {
                 round
                     .execute(
-                        Box::pin(self.as_stored(&round, written))
+                        Box::pin(self.as_stored(round, written))
                             .await
                             .unwrap_or(overrule),
                     )

@@ -15,6 +15,7 @@ use tokio::time::{Duration, sleep};
 use tracing::warn;
 
 use super::{
+    divergence,
     standing::{Standing, differs},
     traffic, workload,
     write::{AFTER_FAILURE, PACE, write},
@@ -54,6 +55,7 @@ impl Workloads<'_> {
             () = self.follow_quorum(&due) => {}
             () = follow(&self.problems.workloads, &due) => {}
             () = follow(&self.problems.accepted, &due) => {}
+            () = follow(&self.problems.divergences, &due) => {}
             () = follow(&self.problems.readers, &due) => {}
             () = self.write_due(&due) => {}
         }
@@ -162,6 +164,14 @@ impl Workloads<'_> {
             &key,
             standing.quorate,
             self.cluster.clock.now(),
+        );
+        let divergence = self.problems.divergences.of(&key);
+        divergence::fill(
+            &mut after,
+            &before,
+            divergence.as_ref(),
+            object.metadata.generation,
+            &self.cluster.clock.now(),
         );
         if object.status.as_ref() == Some(&after) {
             return Ok(false);

@@ -3,7 +3,7 @@
 use hanse_crds::{
     Condition, ConditionStatus, Exclusion, FederatedWorkload, Fencing, Lease, Member,
     PlacementMode, PlacementState, PlacementStatus, StandbyStatus, Survives,
-    condition::{COMPLIANT, PLACED, PROTECTED, READY, STALLED, SURVIVABLE},
+    condition::{COMPLIANT, DELETED_ELSEWHERE, PLACED, PROTECTED, READY, STALLED, SURVIVABLE},
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -237,11 +237,14 @@ impl WorkloadRow {
     }
 }
 
-/// The condition that says most about why a workload is not healthy; none if it is. A workload without conditions has
+/// The condition that says most about why a workload is not healthy; none if it is, or is deleted. A workload without conditions has
 /// not been processed yet, and counts as not healthy.
 fn explanation(conditions: &[Condition]) -> Option<Because> {
     let by_type = |type_: &str| conditions.iter().find(|condition| condition.type_ == type_);
     let is = |type_, status| by_type(type_).filter(|condition| condition.status == status);
+    if by_type(READY).is_some_and(|it| it.reason == DELETED_ELSEWHERE) {
+        return None;
+    }
     let telling = is(PLACED, ConditionStatus::False)
         .or_else(|| is(COMPLIANT, ConditionStatus::False))
         .or_else(|| is(STALLED, ConditionStatus::True))
