@@ -72,13 +72,19 @@ function dataTile() {
   return tile("Data", value, lag < 0 ? "No copy exists" : `Largest lag ${duration(lag)}`, href(["workloads"], { state: "Data" }));
 }
 
+/** One finding for all workloads with the same problem. @param {Workload[]} workloads */
+function commonFinding([first, ...others]) {
+  const rest = others.length > 0 && [" and ", h("a", { href: href(["workloads"], { state: first.safety }) }, count(others.length, "more workload"))];
+  return { safety: first.safety, text: [workloadLink(`${first.namespace}/${first.name}`), rest, first.safety === "Failing" ? ": " : " ", first.problem] };
+}
+
 /** @param {Snapshot} snapshot */
 function attention({ report }) {
-  const unsafe = store.sorted.filter((it) => it.safety !== "Safe");
+  const unsafe = [...Map.groupBy(store.sorted.filter((it) => it.safety !== "Safe"), (it) => it.problem).values()];
   /** @type {{safety: Safety, text: Child}[]} */
   const findings = [
     ...report.findings.map(({ safety, message }) => ({ safety, text: message })),
-    ...unsafe.slice(0, SHOWN_FINDINGS).map((it) => ({ safety: it.safety, text: [workloadLink(`${it.namespace}/${it.name}`), " ", it.problem] })),
+    ...unsafe.slice(0, SHOWN_FINDINGS).map(commonFinding),
   ].sort((a, b) => Number(b.safety === "Failing") - Number(a.safety === "Failing"));
   const items = findings.slice(0, SHOWN_FINDINGS).map(({ safety, text }) => h("li", {}, safetyStatus(safety), h("span", {}, text)));
   const requests = (report.federation.requests ?? []).slice(0, SHOWN_FINDINGS).map(({ action, owner, supporters, needed }) =>
@@ -97,12 +103,12 @@ export function overviewView(snapshot, route) {
     headline(snapshot),
     h("div.tiles", {}, quorumTile(snapshot.report.federation), membersTile(snapshot.members), workloadsTile(), dataTile()),
     h("div.optional", {}, attention(snapshot)),
-    memberGroups(snapshot, route),
     h(
       "div.columns",
       {},
       card("Workloads", workloads, h("a", { href: href(["workloads"]) }, "All workloads")),
       card("Last failover", last, h("a", { href: href(["failovers"]) }, "All failovers")),
     ),
+    memberGroups(snapshot, route),
   ];
 }

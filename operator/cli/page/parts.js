@@ -71,11 +71,11 @@ export function stateTone(state) {
 
 /** @param {Host[]} hosts */
 export function hostChips(hosts) {
-  const ordered = [...hosts].sort((a, b) => Number(a.state === "Ready") - Number(b.state === "Ready"));
+  const ordered = hosts.filter((it) => it.state !== "Removing").sort((a, b) => Number(a.state === "Ready") - Number(b.state === "Ready"));
   const chips = ordered.slice(0, NAMED_HOSTS).map(({ member, state, ready, replicas }) =>
     h(`span.chip.${stateTone(state)}`, {}, member, h("b", {}, state === "Ready" ? replicas : `${ready}/${replicas} ${state}`)),
   );
-  return h("span.chips", {}, chips, hosts.length > NAMED_HOSTS && h("span.muted", {}, `+${hosts.length - NAMED_HOSTS}`));
+  return h("span.chips", {}, chips, ordered.length > NAMED_HOSTS && h("span.muted", {}, `+${ordered.length - NAMED_HOSTS}`));
 }
 
 /** @param {Move} move */
@@ -91,7 +91,7 @@ export function meter(ready, desired) {
 
 /** @param {string | null} domain */
 export function survival(domain) {
-  return domain && domain !== "Nothing" ? `any ${domain.toLowerCase()}` : h("span.muted", {}, "no loss");
+  return domain && domain !== "Nothing" ? `any ${domain.toLowerCase()}` : h("span.muted", {}, "nothing");
 }
 
 /** @param {string[]} columns @param {Child[][]} rows @param {string} empty */

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { SAFETY_LABELS, answer, card, changed, count, heading, moveChip, paged, status, survival, table, verdict, workloadLink } from "./parts.js";
-import { resource } from "./store.js";
+import { resource, store } from "./store.js";
 
 /** @type {{parameter: string, domain: string, field: "provider" | "owner" | "region" | "name"}[]} */
 const DOMAINS = [
@@ -31,13 +31,20 @@ function picker(members, route) {
   return h("section.card.picker", {}, rows);
 }
 
+/** @param {Simulation["workloads"][0]} effect */
+function outcome({ workload, fails, unplaced, moves }) {
+  if (fails || unplaced) return status("bad", fails ? "Fails" : "Fails already");
+  const losesData = moves.length > 0 && store.workloads.get(workload)?.protected === false;
+  return losesData ? status("warn", "Has no current copy of its data") : status("good", "Runs");
+}
+
 /** @param {Simulation} simulation @param {Route} route */
 function result({ safety, headline, lost, workloads, more, others }, route) {
   const { items, pager } = paged(route, [...workloads].sort((a, b) => Number(b.fails) - Number(a.fails)));
   const rows = items.map((it) => [
     [workloadLink(it.workload), it.unplaced && h("div.muted.small", {}, it.unplaced)],
-    it.fails ? status("bad", "Fails") : status("good", "Runs"),
-    h("span.chips", {}, it.moves.map(moveChip)),
+    outcome(it),
+    it.moves.length > 0 ? h("span.chips", {}, it.moves.map(moveChip)) : h("span.muted", {}, "None moves"),
     survival(it.survives),
   ]);
   const notes = [
@@ -47,7 +54,7 @@ function result({ safety, headline, lost, workloads, more, others }, route) {
   ];
   return [
     verdict(safety, h("h2", { role: "status" }, `${safety === "Failing" ? "Fails" : SAFETY_LABELS[safety]}: ${headline}`), notes.filter(Boolean).join(" ")),
-    rows.length > 0 && card("Affected workloads", [table(["Workload", "Outcome", "Replicas", "Then survives"], rows), pager]),
+    rows.length > 0 && card("Affected workloads", [table(["Workload", "Outcome", "Replicas", "Then survives loss of"], rows), pager]),
   ];
 }
 

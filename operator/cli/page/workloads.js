@@ -21,7 +21,7 @@ export function workloadTable(workloads, isWide) {
     const cells = [name, safetyStatus(it.safety), meter(it.ready, it.desired), hostChips(it.hosts)];
     return isWide ? [...cells, survival(it.survives), it.names.join(", ") || h("span.muted", {}, "–"), dataStatus(it)] : cells;
   });
-  const columns = ["Workload", "State", "Ready", "Hosts", ...(isWide ? ["Survives", "Names", "Data"] : [])];
+  const columns = ["Workload", "State", "Ready", "Hosts", ...(isWide ? ["Survives loss of", "Names", "Data"] : [])];
   return table(columns, rows, store.sorted.length > 0 ? "No workload matches." : "No workload yet. Create one with `kubectl hanse wrap`.");
 }
 
