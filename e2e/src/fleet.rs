@@ -18,6 +18,7 @@
 //! its logs in the build directory.
 
 mod chart;
+mod dashboard;
 mod dump;
 mod federate;
 mod links;
@@ -36,6 +37,7 @@ use kube::Client;
 
 use self::links::PeerLinks;
 pub use self::{
+    dashboard::Dashboard,
     federate::shared,
     plan::{Links, MemberPlan},
     workload::{Shares, Workload},

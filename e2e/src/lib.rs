@@ -8,6 +8,7 @@
 //! | [`Operator`] | one operator process |
 //! | [`Proxy`] | one link that can fail |
 //! | [`View`] | a cluster's objects, kept up to date by watches |
+//! | [`browser`] | headless Chromium, for the dashboard |
 //! | [`yaml`] | manifests as a user writes them |
 //! | [`await_condition`] | the only way to wait |
 //! | [`Testbed`] | the binary with all programs of a control plane; built on first use |
@@ -20,6 +21,7 @@
 //! objects. The tests need Go and Rust; only [`real`] needs root and a container runtime.
 
 mod binaries;
+pub mod browser;
 mod cluster;
 mod condition;
 pub mod dns;
@@ -43,7 +45,7 @@ pub mod yaml;
 pub use binaries::{Binaries, BinariesError};
 pub use cluster::{Cluster, ClusterError, Component, Nodes};
 pub use condition::{ConditionError, SOON, await_condition, hold_condition};
-pub use fleet::{Fleet, Links, MemberPlan, Shares, Workload, shared};
+pub use fleet::{Dashboard, Fleet, Links, MemberPlan, Shares, Workload, shared};
 pub use operator::{Entry, Operator, OperatorFlags};
 pub use pki::PkiError;
 pub use port::{PortError, free_ports};

@@ -5,6 +5,8 @@
 
 #[path = "applications.rs"]
 mod applications;
+#[path = "argocd.rs"]
+mod argocd;
 #[path = "as_kubectl.rs"]
 mod as_kubectl;
 #[path = "capacity.rs"]
@@ -13,12 +15,16 @@ mod capacity;
 mod chart;
 #[path = "check.rs"]
 mod check;
+#[path = "cluster_profiles.rs"]
+mod cluster_profiles;
 #[path = "control_plane.rs"]
 mod control_plane;
 #[path = "controllers.rs"]
 mod controllers;
 #[path = "custom_kinds.rs"]
 mod custom_kinds;
+#[path = "dashboard.rs"]
+mod dashboard;
 #[path = "definitions.rs"]
 mod definitions;
 #[path = "drain.rs"]
@@ -33,6 +39,8 @@ mod federation;
 mod fence;
 #[path = "founding.rs"]
 mod founding;
+#[path = "gitops.rs"]
+mod gitops;
 #[path = "interface.rs"]
 mod interface;
 #[path = "lifecycle.rs"]
@@ -43,6 +51,8 @@ mod manifests;
 mod meters;
 #[path = "modes.rs"]
 mod modes;
+#[path = "monitoring.rs"]
+mod monitoring;
 #[path = "operators.rs"]
 mod operators;
 #[path = "packages.rs"]

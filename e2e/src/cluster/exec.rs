@@ -1,4 +1,4 @@
-//! `kubectl exec` in fake pods, which runs programs of this machine.
+//! `kubectl exec` and `kubectl logs` for fake pods, with programs and files of this machine.
 
 use std::{
     fs,
@@ -11,7 +11,7 @@ use kube::{
     Api,
     api::{ListParams, Patch, PatchParams},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::net::TcpStream;
 
 use super::{Cluster, Component};
@@ -57,6 +57,23 @@ impl Cluster {
             "metadata": {"name": "programs"},
             "spec": {"execs": [{"local": {"envs": [{"name": name, "value": value}]}}]},
         });
+        self.serve_kubelets(&rule, programs).await
+    }
+
+    /// Makes `file`, in the format of a container runtime's logs, the log of every container.
+    pub async fn serve_log(&mut self, file: &Path) -> anyhow::Result<()> {
+        let rule = json!({
+            "apiVersion": "kwok.x-k8s.io/v1alpha1",
+            "kind": "ClusterLogs",
+            "metadata": {"name": "file"},
+            "spec": {"logs": [{"logsFile": file}]},
+        });
+        let programs = self.exec.take().map(|it| it.programs).unwrap_or_default();
+        self.serve_kubelets(&rule, &programs).await
+    }
+
+    /// Restarts kwok with its server and one more rule.
+    async fn serve_kubelets(&mut self, rule: &Value, programs: &Path) -> anyhow::Result<()> {
         let configuration = self.directory.join("kwok.yaml");
         let others = fs::read_to_string(&configuration)?;
         fs::write(&configuration, format!("{others}---\n{rule}\n"))?;

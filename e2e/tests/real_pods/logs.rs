@@ -73,18 +73,22 @@ async fn a_crash_in_another_owners_cluster_can_be_debugged(
             pod["member"] == host && pod["ready"] == 0 && pod["restarts"].as_u64() > Some(0),
             "{pod}"
         );
+        Ok(())
+    })
+    .await?;
+    await_condition("the log from before the crash is read", SOON, async || {
         let log = run("logs crashing --previous").await?;
         ensure!(
             log.starts_with(&format!("[{host}/crashing-")) && log.contains("open /missing"),
             "{log}"
         );
+        Ok(())
+    })
+    .await?;
+    await_condition("the Events show the crash", SOON, async || {
         let events = run("events crashing").await?;
         ensure!(events.contains("BackOff"), "{events}");
         assert!(!events.contains("chatty"), "{events}");
-        eprintln!(
-            "{}\n{log}\n{events}",
-            home.shell("kubectl hanse pods crashing").await?
-        );
         Ok(())
     })
     .await?;

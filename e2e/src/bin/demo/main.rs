@@ -38,6 +38,7 @@ const FLEET: &str = "demo";
 /// clusters run its replicas. Then it is started again and rejoins.
 #[derive(Debug, Parser)]
 #[command(name = "cargo demo", bin_name = "cargo demo")]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 struct Arguments {
     /// Print one JSON object per line; the last one is the summary.
     #[arg(long)]
@@ -45,6 +46,9 @@ struct Arguments {
     /// Leave everything running at the end, and print the kubeconfigs.
     #[arg(long, conflicts_with = "stop")]
     keep: bool,
+    /// Open the dashboard before the leader is killed, and keep everything running until Ctrl-C.
+    #[arg(long, conflicts_with = "stop")]
+    dashboard: bool,
     /// End what an earlier run with --keep has left running, and do nothing else.
     #[arg(long)]
     stop: bool,
@@ -89,7 +93,7 @@ async fn run(arguments: &Arguments) -> Result<ExitCode> {
         _ = signal::ctrl_c() => return Ok(interrupted()),
     };
     let measured = tokio::select! {
-        summary = story::run(&mut fleet, &client, &stage, &events) => summary,
+        summary = story::run(&mut fleet, &client, &stage, &events, arguments.dashboard) => summary,
         _ = signal::ctrl_c() => {
             fleet.end().await?;
             drop(events);
@@ -97,7 +101,11 @@ async fn run(arguments: &Arguments) -> Result<ExitCode> {
             return Ok(interrupted());
         }
     };
-    let summary = measured?;
+    let (summary, dashboard) = measured?;
+    if dashboard.is_some() {
+        events.say("the dashboard stays open: press Ctrl-C to end");
+        signal::ctrl_c().await?;
+    }
     if arguments.keep {
         events.send(Event::Kept(kubeconfigs(&fleet)?));
         fleet.leave_running()?;

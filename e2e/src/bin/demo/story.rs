@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join;
 use hanse_crds::Lease;
-use hanse_e2e::{Fleet, MemberPlan, await_condition};
-use tokio::time::Instant;
+use hanse_e2e::{Dashboard, Fleet, MemberPlan, await_condition};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     client::{self, Client},
@@ -18,6 +18,8 @@ use crate::{
 const REPLICAS: i32 = 6;
 /// Several times what each step takes on two cores.
 const PATIENCE: Duration = Duration::from_mins(2);
+/// For the user to see the dashboard before the failure.
+const TIME_TO_LOOK: Duration = Duration::from_secs(15);
 
 /// Three owners, three providers, three regions: the loss of one of any kind affects one member.
 pub(crate) fn plans() -> [MemberPlan; 3] {
@@ -41,13 +43,18 @@ pub(crate) async fn run(
     client: &Client,
     stage: &Stage,
     events: &Events,
-) -> Result<Summary> {
+    has_dashboard: bool,
+) -> Result<(Summary, Option<Dashboard>)> {
     federate(fleet, stage, events).await?;
     let home = start_workload(fleet, stage, events).await?;
     let host = client.expose(fleet, &home).await?;
     events.say(&format!(
         "a client resolves {host}; its requests are simulated, because these pods run no containers"
     ));
+    let mut dashboard = None;
+    if has_dashboard {
+        dashboard = Some(open_dashboard(fleet, &home, events).await?);
+    }
     let victim = fleet.leader().await?;
     let mut requests = Requests::default();
     let summary = tokio::select! {
@@ -55,10 +62,26 @@ pub(crate) async fn run(
         () = client.ask(&host, stage, &mut requests) => bail!("the client has ended"),
     };
     client::withdraw(fleet, &home).await?;
-    Ok(Summary {
-        requests,
-        ..summary
-    })
+    Ok((
+        Summary {
+            requests,
+            ..summary
+        },
+        dashboard,
+    ))
+}
+
+async fn open_dashboard(fleet: &Fleet, home: &str, events: &Events) -> Result<Dashboard> {
+    let dashboard = fleet.dashboard(home, &[]).await?;
+    events.say(&format!("in {home}: kubectl hanse dashboard"));
+    events.say(&dashboard.url);
+    events.say(&format!(
+        "the leader is killed in {} s",
+        TIME_TO_LOOK.as_secs()
+    ));
+    #[expect(clippy::disallowed_methods, reason = "a pause for the user")]
+    sleep(TIME_TO_LOOK).await;
+    Ok(dashboard)
 }
 
 async fn kill_and_restart(
