@@ -16,13 +16,16 @@ const SITE: Workload = Workload {
     name: "site",
 };
 
+/// Each cluster of the owner has it. The ledger's copy names its source, so it never equals the file.
+const SHARED: &str = "{apiVersion: v1, kind: Secret, metadata: {name: shared, namespace: default, labels: {hanse.dev/shareable: 'true'}}, stringData: {key: value}}";
+
 /// Applies a commit. Only commit 1 has `adopt`, so later commits remove a field.
 async fn sync(fleet: &Fleet, member: &str, commit: u32) -> Result<()> {
     let mut workload = json!({
         "apiVersion": "hanse.dev/v1alpha1",
         "kind": "FederatedWorkload",
         "metadata": {"name": SITE.name, "namespace": SITE.namespace, "annotations": {"hanse.dev/gitops": "true"}},
-        "spec": {"placement": {"mode": "Duplicated"}, "manifests": [
+        "spec": {"placement": {"mode": "Duplicated"}, "references": [{"kind": "Secret", "name": "shared"}], "manifests": [
             {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "site"}, "data": {"commit": commit.to_string()}},
             {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "site"}, "stringData": {"password": "the same in all commits"}},
         ]},
@@ -136,6 +139,9 @@ async fn two_clusters_apply_one_repository_and_the_second_takes_over() -> Result
     ];
     let mut fleet = Fleet::federated("gitops", plans).await?;
     fleet.await_consent_of_all(FIRST).await?;
+    for member in [FIRST, SECOND] {
+        fleet.apply_yaml(member, SHARED).await?;
+    }
     publish(&fleet, FIRST, SECOND, 1).await?;
     sync_without_effect(&fleet, SECOND, 1, "").await?;
 
@@ -152,6 +158,7 @@ async fn two_clusters_apply_one_repository_and_the_second_takes_over() -> Result
 
     // The first is lost while the second lags by two commits.
     publish(&fleet, FIRST, SECOND, 5).await?;
+    await_verdict(&fleet, SECOND, "Superseded").await?;
     publish(&fleet, FIRST, SECOND, 6).await?;
     fleet.kill(FIRST).await?;
     let is_lost = async || {
@@ -183,7 +190,11 @@ async fn a_lagging_cluster_does_not_bring_a_pruned_workload_back(fleet: &Fleet) 
     await_verdict(fleet, SECOND, "DeletedElsewhere").await?;
     sync(fleet, SECOND, 8).await?;
     await_verdict(fleet, SECOND, "DeletedElsewhere").await?;
-    fleet.hanse(SECOND, &["status"]).await?;
+    let status = fleet.hanse(SECOND, &["status"]).await?;
+    ensure!(
+        status.contains("AT RISK") && status.contains("runs nowhere"),
+        "{status}"
+    );
     assert_eq!(
         fleet
             .kubectl(FIRST, &["get", "fwl", "--output=name"])

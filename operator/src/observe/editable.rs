@@ -8,6 +8,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{FieldsV1, ManagedFieldsEntr
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
+use super::gitops;
+
 /// The field manager of that second write, and of kubectl's annotation.
 pub(super) const CLIENT_SIDE_MANAGER: &str = "kubectl-client-side-apply";
 
@@ -25,16 +27,22 @@ const MAX_LAST_APPLIED_BYTES: usize = 250 * 1024;
 const SPEC: &str = "f:spec";
 
 pub(super) fn is_handed_over(copy: &FederatedWorkload) -> bool {
-    copy.annotations().get(HANDED_OVER) == Some(&generation(copy))
+    copy.annotations().get(HANDED_OVER) == Some(&mark(copy))
 }
 
-fn generation(copy: &FederatedWorkload) -> String {
-    copy.metadata.generation.unwrap_or(0).to_string()
+/// A controller may adopt a copy without a change of its `spec`, and so of its generation.
+fn mark(copy: &FederatedWorkload) -> String {
+    let suffix = if gitops::is_enabled(copy) {
+        ":gitops"
+    } else {
+        ""
+    };
+    format!("{}{suffix}", gitops::generation(copy))
 }
 
 /// The merge patch that hands over the `spec` of `copy`, which was read with its `managedFields`.
 pub(super) fn hand_over(copy: &FederatedWorkload) -> Value {
-    let mut metadata = json!({"resourceVersion": copy.resource_version(), "annotations": {HANDED_OVER: generation(copy)}});
+    let mut metadata = json!({"resourceVersion": copy.resource_version(), "annotations": {HANDED_OVER: mark(copy)}});
     let mut entries = copy.managed_fields().to_vec();
     let mut own = entries
         .iter_mut()
@@ -119,4 +127,30 @@ fn last_applied(copy: &FederatedWorkload) -> Option<String> {
     );
     let applied = json!({"apiVersion": names::API_VERSION, "kind": "FederatedWorkload", "metadata": metadata, "spec": copy.spec});
     Some(applied.to_string()).filter(|it| it.len() <= MAX_LAST_APPLIED_BYTES)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_controller_that_adopts_an_unchanged_copy_becomes_the_only_manager_of_its_spec() {
+        let annotation = json!({"f:annotations": {"f:hanse.dev/gitops": {}}});
+        let copy = json!({"spec": {"manifests": []}, "metadata": {
+            "generation": 1,
+            "annotations": {HANDED_OVER: "1", names::GITOPS_ANNOTATION: "true"},
+            "managedFields": [
+                {"manager": "kubectl", "operation": "Apply", "fieldsV1": {SPEC: {"f:suspend": {}}}},
+                {"manager": "argocd", "operation": "Apply", "fieldsV1": {"f:metadata": annotation, SPEC: {"f:manifests": {}}}},
+            ],
+        }});
+        let copy: FederatedWorkload = serde_json::from_value(copy).unwrap();
+        assert!(!is_handed_over(&copy));
+        let managers = &hand_over(&copy)["metadata"]["managedFields"];
+        assert_eq!(managers[0]["fieldsV1"], json!({}));
+        assert_eq!(
+            managers[1]["fieldsV1"][SPEC],
+            json!({"f:manifests": {}, "f:suspend": {}})
+        );
+    }
 }

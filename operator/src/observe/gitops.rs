@@ -7,7 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use hanse_core::{
-    id::{Generation, MemberName},
+    id::{Digest, Generation, MemberName},
     slice::OwnedWorkload,
     workload::WorkloadSpec,
 };
@@ -15,7 +15,7 @@ use hanse_crds::{FederatedWorkload, condition, names};
 use kube::ResourceExt as _;
 use tokio::time::Instant;
 
-/// How long a living home may ignore a new version. Argo CD polls every three minutes by default.
+/// A home counts as idle if it applies nothing for this long both before and after an edit here. Argo CD polls every three minutes.
 const HOME_APPLIES_WITHIN: Duration = Duration::from_mins(10);
 
 /// The versions of the ledger that a lagging cluster recognizes.
@@ -70,28 +70,18 @@ impl Divergence {
     pub(crate) fn message(&self) -> String {
         match self {
             Self::WaitingForHome(home) => format!(
-                "this version is not applied yet: member '{home}' applies the repository. This cluster takes over if that member is lost, or applies nothing for {} minutes",
+                "this version is not applied yet: member '{home}' applies the repository. This cluster takes over if that member is lost, or is idle for {} minutes before and after a commit",
                 HOME_APPLIES_WITHIN.as_secs() / 60
             ),
             Self::Superseded(home) => format!(
                 "a later version from member '{home}' is running: sync the repository in this cluster"
             ),
             Self::DeletedElsewhere => {
-                "the workload was deleted in another cluster: prune or delete this object too"
+                "the workload was deleted in another cluster, and runs nowhere: delete this object too. If the repository still has it, the next sync creates it again"
                     .to_owned()
             }
         }
     }
-}
-
-/// An edit that waits for the home.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Wait {
-    /// The object's `metadata.generation`.
-    edit: i64,
-    /// The ledger's generation when the edit was first seen.
-    behind: Generation,
-    since: Instant,
 }
 
 /// The memory of an object since it last equalled the ledger.
@@ -99,7 +89,10 @@ struct Wait {
 pub(crate) struct Lag {
     /// The ledger's versions, the oldest first.
     versions: Vec<(Generation, Arc<WorkloadSpec>)>,
-    wait: Option<Wait>,
+    /// The digest in the ledger, `None` after a deletion, and when this process first saw it. A renewal keeps the digest.
+    ledger: Option<(Option<Digest>, Instant)>,
+    /// The object's `metadata.generation` that waits, and since when.
+    edit: Option<(i64, Instant)>,
 }
 
 /// The next step for an edit that the ledger has not had.
@@ -111,13 +104,30 @@ pub(super) enum Turn {
 }
 
 impl Lag {
-    pub(super) fn note_version(&mut self, owned: &OwnedWorkload) {
-        if self.versions.last().map(|it| it.0) != Some(owned.generation) {
-            self.versions.push((owned.generation, owned.spec.clone()));
+    pub(super) fn has_version(&self, owned: &OwnedWorkload) -> bool {
+        self.versions.last().map(|it| it.0) == Some(owned.generation)
+    }
+
+    pub(super) fn note_version(&mut self, owned: &OwnedWorkload, now: Instant) {
+        if self.has_version(owned) {
+            return;
         }
+        self.versions.push((owned.generation, owned.spec.clone()));
         if self.versions.len() > REMEMBERED_VERSIONS {
             self.versions.remove(0);
         }
+        first_seen(&mut self.ledger, Some(owned.spec.digest()), now);
+    }
+
+    pub(super) fn note_deletion(&mut self, now: Instant) {
+        self.versions.clear();
+        first_seen(&mut self.ledger, None, now);
+    }
+
+    /// The object equals `owned`, so a later edit back to an earlier version is a revert.
+    pub(super) fn catch_up(&mut self, owned: &OwnedWorkload, now: Instant) {
+        self.note_version(owned, now);
+        self.versions.retain(|it| it.0 == owned.generation);
     }
 
     /// The remembered versions before the ledger's current version.
@@ -125,34 +135,26 @@ impl Lag {
         self.versions.iter().rev().skip(1).map(|it| &*it.1)
     }
 
-    /// `edit` is the object's generation, and `current` is the ledger's.
-    pub(super) fn turn(
-        &mut self,
-        edit: i64,
-        current: Generation,
-        is_home_lost: bool,
-        now: Instant,
-    ) -> Turn {
-        let first = Wait {
-            edit,
-            behind: current,
-            since: now,
-        };
-        let wait = *self
-            .wait
-            .insert(self.wait.filter(|it| it.edit == edit).unwrap_or(first));
-        let rest = HOME_APPLIES_WITHIN.saturating_sub(now - wait.since);
-        if is_home_lost {
-            Turn::TakeOver
-        } else if wait.behind != current {
-            // The home has applied another version since, so its controller works, and it may have skipped this version.
-            Turn::Wait(None)
-        } else if rest.is_zero() {
+    /// `edit` is the object's generation.
+    pub(super) fn turn(&mut self, edit: i64, is_home_lost: bool, now: Instant) -> Turn {
+        let edited = first_seen(&mut self.edit, edit, now);
+        // An edit from about the time of the ledger's version may be an older commit that the home skipped.
+        let is_newer = self
+            .ledger
+            .is_some_and(|(_, changed)| changed + HOME_APPLIES_WITHIN <= edited);
+        let rest = HOME_APPLIES_WITHIN.saturating_sub(now - edited);
+        if is_home_lost || is_newer && rest.is_zero() {
             Turn::TakeOver
         } else {
-            Turn::Wait(Some(rest))
+            Turn::Wait(is_newer.then_some(rest))
         }
     }
+}
+
+/// Since when `slot` has held `value`.
+fn first_seen<T: PartialEq>(slot: &mut Option<(T, Instant)>, value: T, now: Instant) -> Instant {
+    slot.take_if(|(before, _)| *before != value);
+    slot.get_or_insert((value, now)).1
 }
 
 #[cfg(test)]
@@ -162,40 +164,60 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_mins(1);
 
-    #[tokio::test]
-    async fn an_edit_takes_over_from_a_lost_home_at_once_and_from_an_idle_home_after_ten_minutes() {
-        let (mut lag, start) = (Lag::default(), Instant::now());
-        let mut turn = |edit, is_lost, minutes: u32| {
-            lag.turn(edit, Generation(7), is_lost, start + minutes * MINUTE)
-        };
-        assert_eq!(turn(2, false, 0), Turn::Wait(Some(10 * MINUTE)));
-        assert_eq!(turn(2, false, 9), Turn::Wait(Some(MINUTE)));
-        assert_eq!(turn(2, false, 10), Turn::TakeOver);
-        assert_eq!(turn(3, false, 11), Turn::Wait(Some(10 * MINUTE)));
-        assert_eq!(turn(3, true, 11), Turn::TakeOver);
+    /// `suspend` distinguishes two specifications.
+    fn version(generation: u64, suspend: bool) -> OwnedWorkload {
+        let mut row = owned([].into());
+        row.generation = Generation(generation);
+        Arc::make_mut(&mut row.spec).suspend = suspend;
+        row
     }
 
     #[tokio::test]
-    async fn a_version_that_a_working_home_skipped_waits_until_the_home_is_lost() {
+    async fn an_edit_takes_over_from_an_idle_home_also_after_a_renewal() {
         let (mut lag, start) = (Lag::default(), Instant::now());
-        lag.turn(2, Generation(7), false, start);
-        let later = start + 60 * MINUTE;
-        assert_eq!(lag.turn(2, Generation(8), false, later), Turn::Wait(None));
-        assert_eq!(lag.turn(2, Generation(8), true, later), Turn::TakeOver);
+        let at = |minutes: u32| start + minutes * MINUTE;
+        lag.catch_up(&version(7, false), at(0));
+        assert_eq!(lag.turn(2, false, at(10)), Turn::Wait(Some(10 * MINUTE)));
+        lag.note_version(&version(8, false), at(15));
+        assert_eq!(lag.turn(2, false, at(19)), Turn::Wait(Some(MINUTE)));
+        assert_eq!(lag.turn(2, false, at(20)), Turn::TakeOver);
+        assert_eq!(lag.turn(3, false, at(21)), Turn::Wait(Some(10 * MINUTE)));
+        assert_eq!(lag.turn(3, true, at(21)), Turn::TakeOver);
     }
 
-    #[test]
-    fn each_version_is_remembered_once_and_only_the_last_ones() {
-        let (mut lag, mut row) = (Lag::default(), owned([].into()));
+    #[tokio::test]
+    async fn a_commit_that_the_home_may_have_skipped_waits_until_the_home_is_lost() {
+        let start = Instant::now();
+        let at = |minutes: u32| start + minutes * MINUTE;
+        let mut overtaken = Lag::default();
+        overtaken.catch_up(&version(7, false), at(0));
+        overtaken.turn(2, false, at(30));
+        overtaken.note_version(&version(8, true), at(31));
+        // Also the state after a restart.
+        let mut late = Lag::default();
+        late.note_version(&version(8, true), at(31));
+        late.turn(2, false, at(32));
+        let mut deleted = Lag::default();
+        deleted.note_deletion(at(31));
+        deleted.turn(2, false, at(32));
+        for mut lag in [overtaken, late, deleted] {
+            assert_eq!(lag.turn(2, false, at(600)), Turn::Wait(None));
+            assert_eq!(lag.turn(2, true, at(600)), Turn::TakeOver);
+        }
+    }
+
+    #[tokio::test]
+    async fn the_last_versions_are_remembered_until_the_object_catches_up() {
+        let (mut lag, now) = (Lag::default(), Instant::now());
         for generation in [1, 1, 2, 2] {
-            row.generation = Generation(generation);
-            lag.note_version(&row);
+            lag.note_version(&version(generation, false), now);
         }
         assert_eq!(lag.earlier_versions().count(), 1);
         for generation in 3..100 {
-            row.generation = Generation(generation);
-            lag.note_version(&row);
+            lag.note_version(&version(generation, false), now);
         }
         assert_eq!(lag.earlier_versions().count(), REMEMBERED_VERSIONS - 1);
+        lag.catch_up(&version(99, false), now);
+        assert_eq!(lag.earlier_versions().count(), 0);
     }
 }

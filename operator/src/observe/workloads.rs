@@ -360,7 +360,7 @@ impl Observer<'_> {
         }
         match (decision, synced, written) {
             (Decision::Settled, Some(synced), _) => {
-                match Box::pin(self.renew(round, slice, synced)).await? {
+                match Box::pin(self.renew(round, slice, Some(synced))).await? {
                     Some(step) => {
                         self.accepted
                             .set(key, round.object.and_then(|it| it.metadata.generation));

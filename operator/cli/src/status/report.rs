@@ -155,6 +155,13 @@ impl WorkloadRow {
         let at_risk =
             conditions.find(|it| it.type_ == SURVIVABLE && it.status != ConditionStatus::True);
         let at_risk = at_risk.map(|condition| clean(&condition.message));
+        let is_deleted = status
+            .conditions
+            .iter()
+            .any(|it| it.reason == DELETED_ELSEWHERE);
+        let at_risk = at_risk.or_else(|| {
+            is_deleted.then(|| "was deleted in another cluster, and runs nowhere".to_owned())
+        });
         let protected = status.conditions.iter().find(|it| it.type_ == PROTECTED);
         let protected = protected.map(|it| it.status == ConditionStatus::True);
         let generation = workload.metadata.generation;

@@ -94,12 +94,12 @@ impl Observer<'_> {
         (!retired.is_empty()).then(|| format!("its Secrets are sealed with a new key. The old key is known to {}, which may no longer host it or has rotated its own key: change the values", retired.join(", ")))
     }
 
-    /// Renews a settled workload. `None` if nothing is due.
+    /// Renews a workload. `None` if nothing is due. `synced` is the mark of an object that equals the ledger.
     pub(super) async fn renew(
         &self,
         round: &Round<'_>,
         slice: &Slice,
-        synced: Synced,
+        synced: Option<Synced>,
     ) -> Result<Option<Step>, RoundError> {
         let Some((object, owned)) = round
             .object
@@ -176,7 +176,7 @@ impl Observer<'_> {
         }
         round.remember(|memory| memory.decided = generation.0);
         // The home keeps the object as its user wrote it. A copy follows the ledger, and so loses values in clear.
-        if is_home {
+        if is_home && let Some(synced) = synced {
             round
                 .note_synced(
                     object,

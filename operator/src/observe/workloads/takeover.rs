@@ -3,6 +3,7 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use hanse_core::{
+    id::Generation,
     per_host::changed_keys,
     slice::{OwnedWorkload, Slice},
     workload::WorkloadSpec,
@@ -20,7 +21,7 @@ use crate::{
     observe::{
         edit::{self, Decision, Synced, View, Written, newest},
         editable,
-        gitops::{self, Divergence, Lag, Turn},
+        gitops::{self, Divergence, Turn},
         round::{Round, RoundError, Step},
     },
 };
@@ -30,13 +31,14 @@ type Screened = Result<ControlFlow<Step, Decision>, RoundError>;
 
 const RETRY: Screened = Ok(Break(Step::Finished(Next::Retry)));
 
-/// A valid object outside the home that differs from the ledger, or is not yet marked as equal to it.
+/// A valid object with the annotation.
+#[derive(Clone, Copy)]
 struct Applied<'a> {
     object: &'a FederatedWorkload,
     written: &'a Written,
     spec: &'a WorkloadSpec,
-    owned: &'a OwnedWorkload,
-    synced: Option<Synced>,
+    /// The ledger's generation that it last equalled.
+    synced: Option<Generation>,
 }
 
 impl Observer<'_> {
@@ -63,53 +65,76 @@ impl Observer<'_> {
         decision: Decision,
     ) -> Screened {
         let enabled = round.object.filter(|it| gitops::is_enabled(it));
-        let screened = match enabled.zip(written.filter(|it| !it.deleting)) {
-            Some((object, written)) => self.screen(round, slice, object, written, decision).await?,
-            None => Continue(decision),
+        let applied =
+            enabled
+                .zip(written.filter(|it| !it.deleting))
+                .and_then(|(object, written)| {
+                    let remembered = self.memories.recall(round.at, round.object).synced;
+                    let synced = newest(written.synced, remembered).map(|it| it.generation);
+                    Some(Applied {
+                        object,
+                        written,
+                        spec: written.spec.as_ref().ok()?,
+                        synced,
+                    })
+                });
+        let screened = match (applied, round.owned.filter(|it| !it.removed)) {
+            (Some(applied), _) if decision == Decision::Drop => {
+                self.outlive(round, slice, applied).await?
+            }
+            (Some(applied), Some(owned)) => {
+                self.screen(round, slice, applied, owned, decision).await?
+            }
+            _ => Continue(decision),
         };
-        if screened.is_continue() {
+        Ok(screened.map_continue(|decision| {
             self.divergences.set(round.key, None);
+            self.guests.screen(round.key.namespace.as_str(), decision)
+        }))
+    }
+
+    /// Keeps the object of a deleted workload, which its controller would create again. A much later commit does create it again.
+    async fn outlive(&self, round: &Round<'_>, slice: &Slice, applied: Applied<'_>) -> Screened {
+        if !self
+            .is_proven(round, slice, &Decision::Drop, applied.synced)
+            .await
+        {
+            return RETRY;
         }
-        Ok(screened)
+        round.remember(|memory| memory.lag.note_deletion(Instant::now()));
+        if gitops::is_recorded(applied.object) {
+            return Ok(self.leave(round, Divergence::DeletedElsewhere, Next::Done));
+        }
+        Ok(self.take_turn(round, applied, None, false))
     }
 
     async fn screen(
         &self,
         round: &Round<'_>,
         slice: &Slice,
-        object: &FederatedWorkload,
-        written: &Written,
+        applied: Applied<'_>,
+        owned: &OwnedWorkload,
         decision: Decision,
     ) -> Screened {
-        let synced = newest(
-            written.synced,
-            self.memories.recall(round.at, round.object).synced,
-        );
-        let generation = synced.map(|it| it.generation);
-        if decision == Decision::Drop {
-            if !self.is_proven(round, slice, &decision, generation).await {
-                return RETRY;
-            }
-            return Ok(self.leave(round, Divergence::DeletedElsewhere, Next::Done));
-        }
-        let view = View::of(slice, round.key);
-        let (Some(owned), Ok(spec)) = (round.owned.filter(|it| !it.removed), &written.spec) else {
-            return Ok(Continue(decision));
-        };
-        let is_marked =
-            generation == Some(owned.generation) && gitops::is_recorded(object) && written.guarded;
-        let is_home = owned.home == self.cluster.member;
-        if decision == Decision::Settled || is_marked && !is_home {
-            round.remember(|memory| memory.lag = Lag::default());
+        let Applied {
+            object,
+            written,
+            synced,
+            ..
+        } = applied;
+        let has_generation = synced == Some(owned.generation);
+        let is_writer = has_generation && owned.home == self.cluster.member;
+        let is_marked = has_generation && gitops::is_recorded(object) && written.guarded;
+        if decision == Decision::Settled || is_marked && !is_writer {
+            round.remember(|memory| memory.lag.catch_up(owned, Instant::now()));
             if !gitops::is_recorded(object) {
-                record(round, object).await?;
-                return Ok(Break(Step::Again));
+                return record(round, object).await;
             }
             return Ok(Continue(Decision::Settled));
         }
-        let is_ledger_behind =
-            generation.is_some_and(|it| it > owned.generation || view.may_lack(it));
-        if is_home || is_ledger_behind || decision == Decision::Wait {
+        let view = View::of(slice, round.key);
+        let is_ledger_behind = synced.is_some_and(|it| it > owned.generation || view.may_lack(it));
+        if is_writer || is_ledger_behind || decision == Decision::Wait {
             return Ok(Continue(decision));
         }
         if !written.guarded {
@@ -118,32 +143,38 @@ impl Observer<'_> {
         if !editable::is_handed_over(object) {
             return round.hand_over(object).await.map(Break);
         }
-        let applied = Applied {
-            object,
-            written,
-            spec,
-            owned,
-            synced,
-        };
-        self.compare(round, slice, &applied).await
+        if !self
+            .memories
+            .recall(round.at, round.object)
+            .lag
+            .has_version(owned)
+        {
+            // A forged version would make a new commit look superseded.
+            if !self.is_genuine(slice, round.key, owned).await
+                || !self.is_current(round, owned).await
+            {
+                return RETRY;
+            }
+            round.remember(|memory| memory.lag.note_version(owned, Instant::now()));
+        }
+        self.compare(round, slice, applied, owned).await
     }
 
     /// Finds the object's version in the ledger, in its past, or in neither.
-    async fn compare(&self, round: &Round<'_>, slice: &Slice, applied: &Applied<'_>) -> Screened {
-        let Applied {
-            object,
-            spec,
-            owned,
-            ..
-        } = *applied;
-        round.remember(|memory| memory.lag.note_version(owned));
+    async fn compare(
+        &self,
+        round: &Round<'_>,
+        slice: &Slice,
+        applied: Applied<'_>,
+        owned: &OwnedWorkload,
+    ) -> Screened {
+        let Applied { object, spec, .. } = applied;
         let Some(is_current) = self.sealing.equals(round.key, spec, &owned.spec).await else {
             return RETRY;
         };
         if is_current {
-            let generation = applied.synced.map(|it| it.generation);
             if !self
-                .is_proven(round, slice, &Decision::Follow, generation)
+                .is_proven(round, slice, &Decision::Follow, applied.synced)
                 .await
             {
                 return RETRY;
@@ -157,50 +188,56 @@ impl Observer<'_> {
         }
         if gitops::is_recorded(object) {
             self.accepted.set(round.key, object.metadata.generation);
-            return Ok(self.leave(
+            let left = self.leave(
                 round,
                 Divergence::Superseded(owned.home.clone()),
                 Next::Done,
-            ));
+            );
+            // This cluster may still be the source of a reference, or the steward of the key.
+            return Ok(Box::pin(self.renew(round, slice, None))
+                .await?
+                .map_or(left, Break));
         }
         let lag = self.memories.recall(round.at, round.object).lag;
         for earlier in lag.earlier_versions() {
             match self.sealing.equals(round.key, spec, earlier).await {
-                Some(true) => return record(round, object).await.map(|()| Break(Step::Again)),
+                Some(true) => return record(round, object).await,
                 Some(false) => {}
                 None => return RETRY,
             }
         }
-        Ok(self.take_turn(round, slice, applied))
+        let is_held = slice
+            .members
+            .get(&owned.home)
+            .is_some_and(|it| it.lease.is_held());
+        let has_other_home = is_held && owned.home != self.cluster.member;
+        Ok(self.take_turn(round, applied, Some(owned), !has_other_home))
     }
 
+    /// Proposes an edit that the ledger has not had, or lets it wait. `owned` is `None` for a deleted workload.
     fn take_turn(
         &self,
         round: &Round<'_>,
-        slice: &Slice,
-        applied: &Applied<'_>,
+        applied: Applied<'_>,
+        owned: Option<&OwnedWorkload>,
+        is_home_lost: bool,
     ) -> ControlFlow<Step, Decision> {
-        let Applied {
-            object,
-            written,
-            spec,
-            owned,
-            ..
-        } = *applied;
-        let home = slice.members.get(&owned.home);
-        let is_home_lost = !home.is_some_and(|it| it.lease.is_held());
         let mut memory = self.memories.recall(round.at, round.object);
         let turn = memory.lag.turn(
-            gitops::generation(object),
-            owned.generation,
+            gitops::generation(applied.object),
             is_home_lost,
             Instant::now(),
         );
         round.remember(|it| it.lag = memory.lag.clone());
         match turn {
-            Turn::TakeOver => Continue(edit::propose(written, owned.generation, &memory, spec)),
+            Turn::TakeOver => {
+                let base = owned.map_or(Generation(0), |it| it.generation);
+                Continue(edit::propose(applied.written, base, &memory, applied.spec))
+            }
             Turn::Wait(rest) => {
-                let divergence = Divergence::WaitingForHome(owned.home.clone());
+                let divergence = owned.map_or(Divergence::DeletedElsewhere, |it| {
+                    Divergence::WaitingForHome(it.home.clone())
+                });
                 self.leave(round, divergence, rest.map_or(Next::Done, Next::After))
             }
         }
@@ -220,8 +257,9 @@ impl Observer<'_> {
 }
 
 /// Notes in the object that the ledger has had its `spec`.
-async fn record(round: &Round<'_>, object: &FederatedWorkload) -> Result<(), RoundError> {
+async fn record(round: &Round<'_>, object: &FederatedWorkload) -> Screened {
     let (name, value) = gitops::record(object);
     let patch = json!({"metadata": {"uid": object.metadata.uid, "annotations": {name: value}}});
-    round.patch(&patch).await
+    round.patch(&patch).await?;
+    Ok(Break(Step::Again))
 }
