@@ -127,6 +127,8 @@ pub(crate) enum Failure {
     Unanswered { hosts: usize },
     #[error("no container has such a log: `kubectl hanse pods` lists the pods")]
     NoLogs,
+    #[error("the logs of {} are incomplete", prose::count(*containers, "container"))]
+    IncompleteLogs { containers: usize },
     #[error("failed to listen on 127.0.0.1:{port}")]
     Listen {
         port: u16,
@@ -243,6 +245,7 @@ impl Failure {
             | Self::NoWorkload { .. }
             | Self::Unanswered { .. }
             | Self::NoLogs
+            | Self::IncompleteLogs { .. }
             | Self::Listen { .. }
             | Self::ReadFile { .. }
             | Self::WriteFile { .. }
@@ -280,7 +283,7 @@ impl Failure {
                  another cluster with --context."
                     .into()
             }
-            Self::NoNamespace { .. } => "Name the namespace of the operator with --namespace.".into(),
+            Self::NoNamespace { .. } => "Name the namespace of the operator with --operator-namespace, or with --namespace if the command has no such flag.".into(),
             Self::NoFederation => {
                 "Is it running? kubectl get pods --all-namespaces --selector app.kubernetes.io/name=hanse".into()
             }
@@ -317,6 +320,7 @@ impl Failure {
             | Self::Data { .. }
             | Self::Unanswered { .. }
             | Self::NoLogs
+            | Self::IncompleteLogs { .. }
             | Self::Declined
             | Self::Request { .. }
             | Self::Write { .. }

@@ -1,16 +1,20 @@
 //! Asks the hosts of a workload through `Inspection` objects, and decrypts their responses with a key that never leaves this process.
 
-use std::{collections::BTreeSet, io::Read as _, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::Read as _,
+    time::Duration,
+};
 
 use age::pq::Identity;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use clap::Args;
 use flate2::read::GzDecoder;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use hanse_core::inspection::{Denial, Query, Response};
+use hanse_core::inspection::{Cursor, Denial, LogPage, MAX_CONTAINERS, Query, Response};
 use hanse_crds::{Inspection, InspectionSpec, InspectionStatus};
 use kube::{Api, Client, ResourceExt as _, api::PostParams};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{
     failure::{Asked, Failure},
@@ -31,6 +35,29 @@ const RETRY_AFTER: Duration = Duration::from_millis(300);
 
 /// Bounds the decompression of another owner's response.
 const MAX_RESPONSE_BYTES: u64 = 4 * 1024 * 1024;
+
+/// Each request is three writes to the asker's API server, so a host that always has more lines is read no faster than this.
+const LEAST_TURN: Duration = Duration::from_millis(100);
+const BYTES_PER_SECOND: u32 = 1024 * 1024;
+
+/// The cursors after a page. A host whose operator is starting omits containers, so their cursors stay while there is room.
+pub(crate) fn advance(
+    before: BTreeMap<String, Cursor>,
+    page: &LogPage,
+) -> BTreeMap<String, Cursor> {
+    let streams = page.streams.iter().take(MAX_CONTAINERS);
+    let mut cursors: BTreeMap<_, _> = streams
+        .filter_map(|it| Some((it.name.clone(), it.cursor.clone()?)))
+        .collect();
+    let mut absent: Vec<_> = before
+        .into_iter()
+        .filter(|(name, _)| !cursors.contains_key(name))
+        .collect();
+    absent.sort_by_key(|(_, cursor)| std::cmp::Reverse(cursor.time));
+    absent.truncate(MAX_CONTAINERS - cursors.len());
+    cursors.extend(absent);
+    cursors
+}
 
 /// The arguments that select a workload and its hosts.
 #[derive(Debug, Args)]
@@ -129,6 +156,7 @@ impl Inspector {
     pub(crate) async fn ask(&self, host: &str, query: &Query) -> Result<Outcome, Failure> {
         let api: Api<Inspection> = Api::namespaced(self.client.clone(), &self.namespace);
         let asked = |verb| Asked::of(verb, INSPECTIONS).within(&self.namespace);
+        let started = Instant::now();
         let mut object = Inspection::new(
             "",
             InspectionSpec {
@@ -152,7 +180,15 @@ impl Inspector {
         let status = timeout(ANSWERED_WITHIN, answered).await;
         federation::delete(&api, &name, asked("delete")).await?;
         Ok(match status.unwrap_or(Ok(None))? {
-            Some(status) => self.open(status),
+            Some(status) => {
+                let bytes = status.response.as_ref().map_or(0, String::len);
+                let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+                sleep_until(
+                    started + LEAST_TURN.max(Duration::from_secs(1) * bytes / BYTES_PER_SECOND),
+                )
+                .await;
+                self.open(status)
+            }
             None => Err(Denial::Unavailable(
                 "the operator of this cluster did not answer: see `kubectl hanse status`".into(),
             )),
@@ -182,5 +218,36 @@ impl Inspector {
             .read_to_end(&mut json)
             .ok()?;
         serde_json::from_slice(&json).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hanse_core::inspection::LogStream;
+
+    use super::*;
+
+    fn page(pods: std::ops::Range<i64>) -> LogPage {
+        let stream = |time| LogStream {
+            name: format!("web-{time}/web"),
+            cursor: Some(Cursor {
+                time,
+                ..Cursor::default()
+            }),
+            ..LogStream::default()
+        };
+        LogPage {
+            streams: pods.map(stream).collect(),
+            ..LogPage::default()
+        }
+    }
+
+    #[test]
+    fn an_empty_page_keeps_the_cursors_and_new_pods_push_out_the_oldest() {
+        let first = advance(BTreeMap::new(), &page(0..3));
+        assert_eq!(advance(first.clone(), &page(0..0)), first);
+        let full = advance(first, &page(100..163));
+        assert_eq!(full.len(), MAX_CONTAINERS);
+        assert!(full.contains_key("web-2/web") && !full.contains_key("web-1/web"));
     }
 }

@@ -18,7 +18,7 @@ use tokio::time::{interval, sleep};
 use crate::{
     failure::Failure,
     federation,
-    inspect::{HOSTS_AT_ONCE, Inspector, Outcome, Selection},
+    inspect::{HOSTS_AT_ONCE, Inspector, Outcome, Selection, advance},
     output::Streams,
     parsers::duration,
     prose::{clean, clean_line},
@@ -114,20 +114,31 @@ pub(crate) async fn run(
         return printer.follow(hosts, query).await;
     }
     let read = stream::iter(hosts).map(|host| printer.read(host, query.clone()));
-    let containers: Vec<_> = read.buffer_unordered(HOSTS_AT_ONCE).try_collect().await?;
-    match containers.iter().filter(|it| it.is_none()).count() {
-        0 if containers.iter().all(|it| *it == Some(0)) => Err(Failure::NoLogs),
-        0 => Ok(()),
-        hosts => Err(Failure::Unanswered { hosts }),
+    let read: Vec<_> = read.buffer_unordered(HOSTS_AT_ONCE).try_collect().await?;
+    let hosts = read.iter().filter(|it| it.is_none()).count();
+    let containers = read.iter().flatten().map(|it| it.incomplete).sum();
+    if hosts > 0 {
+        Err(Failure::Unanswered { hosts })
+    } else if read.iter().flatten().all(|it| it.query.cursors.is_empty()) {
+        Err(Failure::NoLogs)
+    } else if containers > 0 {
+        Err(Failure::IncompleteLogs { containers })
+    } else {
+        Ok(())
     }
 }
 
 /// The position in the logs of one host.
+#[derive(Default)]
 struct HostLog {
     host: String,
     query: LogQuery,
     /// The problems of the last poll, which are not printed again.
     problems: BTreeSet<String>,
+    /// Whether the last page had a container.
+    has_pods: bool,
+    /// The containers that the last page could not read to their end.
+    incomplete: usize,
 }
 
 struct Printer<'a, 'b> {
@@ -137,12 +148,12 @@ struct Printer<'a, 'b> {
 }
 
 impl Printer<'_, '_> {
-    /// Prints a host's logs up to their end. Returns the number of readable containers; `None` if the host did not answer.
-    async fn read(&self, host: String, query: LogQuery) -> Result<Option<usize>, Failure> {
+    /// Prints a host's logs up to their end. Returns `None` if the host did not answer.
+    async fn read(&self, host: String, query: LogQuery) -> Result<Option<HostLog>, Failure> {
         let mut log = HostLog {
             host,
             query,
-            problems: BTreeSet::new(),
+            ..HostLog::default()
         };
         loop {
             let outcome = self
@@ -151,7 +162,7 @@ impl Printer<'_, '_> {
                 .await?;
             match self.print(&mut log, outcome)? {
                 Ok(true) => {}
-                Ok(false) => return Ok(Some(log.query.cursors.len())),
+                Ok(false) => return Ok(Some(log)),
                 Err(_) => return Ok(None),
             }
         }
@@ -174,7 +185,7 @@ impl Printer<'_, '_> {
                     HostLog {
                         host,
                         query: query.clone(),
-                        problems: BTreeSet::new(),
+                        ..HostLog::default()
                     },
                     Duration::ZERO,
                 ));
@@ -192,7 +203,7 @@ impl Printer<'_, '_> {
                     match next {
                         Err(Denial::Refused(_)) => drop(refused.insert(log.host)),
                         Ok(true) => polls.push(self.poll(log, Duration::ZERO)),
-                        _ if hosts.contains(&log.host) || !log.query.cursors.is_empty() => polls.push(self.poll(log, POLL_EVERY)),
+                        _ if hosts.contains(&log.host) || log.has_pods => polls.push(self.poll(log, POLL_EVERY)),
                         _ => drop(followed.remove(&log.host)),
                     }
                 }
@@ -239,7 +250,13 @@ impl Printer<'_, '_> {
             Ok(page) => page,
             Err(denial) => return Ok(Err(denial)),
         };
-        log.query.cursors.clear();
+        log.query.cursors = advance(std::mem::take(&mut log.query.cursors), &page);
+        log.has_pods = !page.streams.is_empty();
+        // A container that has never restarted has no previous log.
+        let is_incomplete =
+            |it: &&LogStream| it.problem.is_some() && (it.cursor.is_some() || !self.logs.previous);
+        log.incomplete =
+            page.streams.iter().filter(is_incomplete).count() + page.skipped.min(1_000_000);
         for stream in page.streams.into_iter().take(MAX_CONTAINERS) {
             if !stream.lines.is_empty() {
                 let lines: Vec<_> = stream
@@ -249,9 +266,6 @@ impl Printer<'_, '_> {
                     .collect();
                 streams.answer_line(&lines.join("\n"))?;
             }
-            log.query
-                .cursors
-                .extend(stream.cursor.map(|it| (stream.name, it)));
         }
         if !page.has_more {
             // All lines of a later pod are new.

@@ -1,16 +1,19 @@
 //! Answers of the leader and of hosts, in the shapes of `page/types.d.ts`. No I/O.
 
+use std::collections::BTreeMap;
+
 use hanse_core::{
     data::lost_writes,
     inquiry::Answer,
-    inspection::{LogPage, MAX_CONTAINERS},
+    inspection::{Cursor, LogPage, MAX_CONTAINERS},
     schedule::{Explanation, Simulation},
     state::{Decision, Outage},
     workload::Share,
 };
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::{
+    inspect::advance,
     prose::{clean, clean_line},
     simulate,
 };
@@ -105,8 +108,9 @@ fn effects(simulation: &Simulation) -> Value {
 }
 
 /// The cursors are one opaque string, because JavaScript would round their nanoseconds.
-pub(super) fn log_page(page: LogPage) -> Value {
-    let (mut lines, mut problems, mut cursors) = (Vec::new(), Vec::new(), Map::new());
+pub(super) fn log_page(page: LogPage, cursors: BTreeMap<String, Cursor>) -> Value {
+    let cursors = json!(advance(cursors, &page)).to_string();
+    let (mut lines, mut problems) = (Vec::new(), Vec::new());
     for stream in page.streams.into_iter().take(MAX_CONTAINERS) {
         let source = clean(&stream.name);
         for line in &stream.lines {
@@ -114,12 +118,10 @@ pub(super) fn log_page(page: LogPage) -> Value {
             lines.push(json!({"source": source, "time": clean(time), "text": clean_line(text)}));
         }
         problems.extend(stream.problem.map(|it| format!("{source}: {}", clean(&it))));
-        cursors.extend(stream.cursor.map(|it| (stream.name, json!(it))));
     }
     if page.skipped > 0 {
         let skipped = page.skipped;
         problems.push(format!("{skipped} containers are not shown: select a pod"));
     }
-    let cursors = Value::Object(cursors).to_string();
     json!({"lines": lines, "problems": problems, "cursors": cursors, "hasMore": page.has_more})
 }

@@ -244,8 +244,9 @@ async fn logs(
         cursors: cursors.map_err(|it| Problem::new(StatusCode::BAD_REQUEST, &it.to_string()))?,
         ..LogQuery::default()
     };
+    let cursors = query.cursors.clone();
     match backend.ask_host(target, Query::Logs(query)).await? {
-        inspection::Response::Logs(page) => Ok(Json(answers::log_page(page))),
+        inspection::Response::Logs(page) => Ok(Json(answers::log_page(page, cursors))),
         _ => Err(Problem::other_answer()),
     }
 }

@@ -129,10 +129,13 @@ fn a_log_page_has_no_control_characters_and_an_exact_cursor() {
         cursor: Some(cursor),
         problem: None,
     };
-    let page = answers::log_page(LogPage {
-        streams: vec![stream],
-        ..LogPage::default()
-    });
+    let page = answers::log_page(
+        LogPage {
+            streams: vec![stream],
+            ..LogPage::default()
+        },
+        [].into(),
+    );
     assert_eq!(page["lines"][0]["text"], "red\u{fffd}  <b>");
     let cursors = page["cursors"].as_str().unwrap();
     assert!(cursors.contains("1800000000123456789"), "{cursors}");

@@ -115,6 +115,8 @@ impl Source<'_> {
         let mut reader = LogReader::new(start, self.budget);
         let deadline = self.deadline.min(Instant::now() + CONTAINER_WITHIN);
         let outcome = timeout_at(deadline, self.fill(&container.pod, &params, &mut reader)).await;
+        // A slow read that made progress continues in the next page.
+        reader.has_more |= outcome.is_err() && !reader.lines.is_empty();
         let mut problem = outcome
             .unwrap_or_else(|_| Err("its node did not answer in time".into()))
             .err();
