@@ -66,16 +66,34 @@ async fn a_user_reads_logs_runs_a_what_if_and_watches_a_failover() -> Result<()>
     what_if_providers_fail(&browser).await?;
     a_failover_appears_by_itself(&mut fleet, &browser).await?;
 
+    // A second run on the same port has another token, and other workloads.
+    let port = dashboard
+        .url
+        .split([':', '/'])
+        .nth(4)
+        .context("no port")?
+        .to_owned();
+    dashboard.stop().await?;
+    browser
+        .await_text(".stale-banner", "the plugin does not answer")
+        .await?;
+    let flags = ["--no-browser", "--port", &port, "--namespace=default"];
+    let dashboard = fleet.dashboard(HOME, &flags).await?;
+    browser
+        .await_text(".stale-banner", "no valid token")
+        .await?;
+    browser.open(&dashboard.url).await?;
+    browser
+        .await_text(".verdict", "In namespace default:")
+        .await?;
+    browser.await_text(".tiles", "0 of 0 healthy").await?;
+
     fleet.kill(HOME).await?;
     browser
         .await_text(".stale-banner", "Out of date for")
         .await?;
     browser.await_text(".verdict h1", "Unknown").await?;
     browser.screenshot("out-of-date").await?;
-    drop(dashboard);
-    browser
-        .await_text(".stale-banner", "the plugin does not answer")
-        .await?;
     assert_eq!(browser.errors().await?, Vec::<String>::new());
     fleet.end().await
 }

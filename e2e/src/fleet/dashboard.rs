@@ -17,7 +17,14 @@ use crate::{SOON, browser::Browser};
 pub struct Dashboard {
     /// The address that it printed, with the token.
     pub url: String,
-    _process: Child,
+    process: Child,
+}
+
+impl Dashboard {
+    /// Kills it, and waits until its port is free.
+    pub async fn stop(mut self) -> Result<()> {
+        Ok(self.process.kill().await?)
+    }
 }
 
 impl Fleet {
@@ -33,7 +40,7 @@ impl Fleet {
         let url = timeout(SOON, lines.next_line()).await??;
         Ok(Dashboard {
             url: url.context("`kubectl hanse dashboard` ended without an address")?,
-            _process: process,
+            process,
         })
     }
 

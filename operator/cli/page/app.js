@@ -146,7 +146,8 @@ function onClick({ target }) {
 let shownView = "";
 
 async function onAddressChange() {
-  await signIn();
+  // A new token is of another run of the plugin, whose versions do not continue the versions in the store.
+  if (await signIn()) return location.reload();
   drawNow();
   // The tabs of a workload are one view.
   const viewName = currentRoute().path.slice(0, 3).join("/");

@@ -19,11 +19,11 @@ export function problemOf(error) {
   return { error: "the plugin does not answer", hint: "Is `kubectl hanse dashboard` still running? A new run prints a new address." };
 }
 
-/** Moves a token or a ticket out of the address bar and the history. */
+/** Moves a token or a ticket out of the address bar and the history. Returns whether the address had either. */
 export async function signIn() {
   const given = new URLSearchParams(location.hash.slice(1));
   const secret = given.get("token") ?? given.get("ticket");
-  if (secret === null) return;
+  if (secret === null) return false;
   history.replaceState(null, "", "#/");
   sessionStorage.setItem("token", secret);
   if (given.has("ticket")) {
@@ -31,6 +31,7 @@ export async function signIn() {
     const answer = await request("token", 5000, {}).catch(() => ({ token: "" }));
     sessionStorage.setItem("token", answer.token);
   }
+  return true;
 }
 
 /**

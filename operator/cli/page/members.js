@@ -63,6 +63,7 @@ export function memberGroups({ members, report: { federation } }, route) {
 export function membersView({ members, report: { federation } }, route) {
   const matches = matcher(route);
   const found = members.filter((it) => matches([it.name, it.owner, it.provider, it.region, it.jurisdiction, health(it, federation).label]));
+  found.sort((a, b) => Number(b.lease === "Lost") - Number(a.lease === "Lost"));
   const { items, pager } = paged(route, found);
   const rows = items.map((member) => {
     const { tone, label } = health(member, federation);

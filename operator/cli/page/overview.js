@@ -29,6 +29,7 @@ function headline(snapshot) {
   const [failing, lost] = [withSafety("Failing"), snapshot.members.filter((it) => it.lease === "Lost").length];
   const unprotected = store.sorted.filter((it) => it.protected === false).length;
   const facts = [
+    snapshot.namespace !== null && `In namespace ${snapshot.namespace}:`,
     snapshot.report.federation.quorum === "Lost" && "The quorum is lost, so nothing can fail over.",
     failing > 0 && `${count(failing, "workload")} ${failing === 1 ? "is" : "are"} not healthy.`,
     lost > 0 && `${count(lost, "member")} ${lost === 1 ? "is" : "are"} lost.`,

@@ -44,7 +44,7 @@ export function changed(route, changes) {
 /** @param {string} key NAMESPACE/NAME */
 export function workloadLink(key) {
   const [namespace, name] = key.split("/");
-  return h("a.name", { href: href(["workloads", namespace, name]) }, h("span.muted", {}, namespace, "/"), name);
+  return h("a.name", { href: href(["workloads", namespace, name]), title: key }, h("span.muted", {}, namespace, "/"), name);
 }
 
 /** @param {Tone} tone */
