@@ -1,4 +1,4 @@
-//! The health checks of `examples/argocd-health.yaml`, on written cases and on the objects of a real member.
+//! The health checks of `charts/hanse/files/argocd-health.yaml`, on written cases and on the objects of a real member.
 
 #[path = "argocd/sandbox.rs"]
 mod sandbox;
@@ -29,7 +29,7 @@ struct Case {
 }
 
 fn patch_file() -> PathBuf {
-    workspace::root().join("examples/argocd-health.yaml")
+    workspace::root().join("charts/hanse/files/argocd-health.yaml")
 }
 
 /// The script that Argo CD takes from this `ConfigMap` for a kind.

@@ -1,6 +1,6 @@
 # Health checks for Argo CD: a merge patch for its ConfigMap argocd-cm. docs/argocd.md lists the results.
 #
-#   kubectl patch configmap argocd-cm -n argocd --type=merge --patch-file examples/argocd-health.yaml
+#   kubectl patch configmap argocd-cm -n argocd --type=merge --patch-file charts/hanse/files/argocd-health.yaml
 #
 # The scripts run in Argo CD's default sandbox, which has no string library.
 data:
