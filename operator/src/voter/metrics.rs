@@ -37,7 +37,7 @@ impl VoterMetrics {
         let durations = HistogramOpts::new(
             "hanse_failover_duration_seconds",
             "Time from this leader's last contact with a silent or lost member until its replicas were rescheduled (placed) and \
-             ready (ready). The loss of a leader is not measured, because only the leader receives heartbeats.",
+             ready (ready).",
         );
         let durations = durations.buckets(DURATIONS.to_vec());
         let durations = HistogramVec::new(durations, &["cause", "phase"])?;
