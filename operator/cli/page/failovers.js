@@ -36,7 +36,7 @@ function bars({ lostMs, readyMs, replicas }) {
 
 /** @param {Outage} outage */
 export function timeline({ member, timeMs, leader, workloads, replicas, cost, backMs, data }) {
-  const state = backMs === undefined ? status("bad", "Not back") : status("good", `Back after ${duration((backMs - timeMs) / 1000)}`);
+  const state = backMs === undefined ? status("bad", "Not back") : status("good", `Back after ${duration(Math.ceil((backMs - timeMs) / 1000))}`);
   const ran = workloads > 0 ? `It ran ${count(replicas, "replica")} of ${count(workloads, "workload")}.` : "It ran no workload.";
   const unknown = workloads > 0 && h("p.muted.small", {}, "No recovery time is recorded. Only the leader measures it, and only once all replacements are ready.");
   return h(
