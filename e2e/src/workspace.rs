@@ -174,7 +174,7 @@ pub fn yaml_in_docs() -> io::Result<Vec<String>> {
     let mut blocks = Vec::new();
     for entry in fs::read_dir(root().join("docs"))? {
         let path = entry?.path();
-        if path.is_file() {
+        if path.extension().is_some_and(|it| it == "md") {
             let page = fs::read_to_string(path)?;
             for rest in page.split("```yaml\n").skip(1) {
                 // A block in a list item is indented.
