@@ -47,7 +47,7 @@ pub(super) fn is_recorded(object: &FederatedWorkload) -> bool {
     object.annotations().get(RECORDED_ANNOTATION) == Some(&generation(object).to_string())
 }
 
-/// Why an object differs from the ledger, and is left so. It becomes the condition `Synced`.
+/// The reason for leaving an object different from the ledger. It becomes the condition `Synced`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Divergence {
     /// The object has a version that the ledger has not had.
@@ -151,7 +151,7 @@ impl Lag {
     }
 }
 
-/// Since when `slot` has held `value`.
+/// Puts `value` into `slot`, and returns the time at which the slot first held it.
 fn first_seen<T: PartialEq>(slot: &mut Option<(T, Instant)>, value: T, now: Instant) -> Instant {
     slot.take_if(|(before, _)| *before != value);
     slot.get_or_insert((value, now)).1

@@ -302,10 +302,9 @@ impl Observer<'_> {
             written.evicted = eviction(self.cluster, key, is_home).await?;
         }
         let decision = decide(written.as_ref(), &memory, View::of(&slice, key));
-        let decision = self.guests.screen(key.namespace.as_str(), decision);
-        if let (Decision::Settled, Some(written), Some(object)) = (&decision, &written, &object) {
+        let synced = newest(written.as_ref().and_then(|it| it.synced), memory.synced);
+        if let (Decision::Settled, Some(object)) = (&decision, &object) {
             // An older mark that comes back with an older specification is an edit, such as a rollback from a saved file.
-            let synced = newest(written.synced, memory.synced);
             self.memories.note_synced(at, object, synced);
         }
         let round = Round {
@@ -323,11 +322,11 @@ impl Observer<'_> {
             owned,
             object: object.as_deref(),
         };
-        let screened = self.screen_gitops(&round, &slice, written.as_ref(), decision);
+        let screened = self.screen_gitops(&round, &slice, written.as_ref(), synced, decision);
         match Box::pin(screened).await? {
             ControlFlow::Break(step) => Ok(step),
             ControlFlow::Continue(decision) => {
-                let synced = newest(written.as_ref().and_then(|it| it.synced), memory.synced);
+                let decision = self.guests.screen(key.namespace.as_str(), decision);
                 self.act(&round, &slice, decision, synced, written).await
             }
         }

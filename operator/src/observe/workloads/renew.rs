@@ -101,11 +101,7 @@ impl Observer<'_> {
         slice: &Slice,
         synced: Option<Synced>,
     ) -> Result<Option<Step>, RoundError> {
-        let Some((object, owned)) = round
-            .object
-            .zip(round.owned)
-            .filter(|_| self.uplink.is_strict())
-        else {
+        let Some(owned) = round.owned.filter(|_| self.uplink.is_strict()) else {
             return Ok(None);
         };
         let is_home = owned.home == self.cluster.member;
@@ -152,19 +148,36 @@ impl Observer<'_> {
         if !self.is_current(round, owned).await {
             return Ok(Some(Step::Finished(Next::Retry)));
         }
+        // The home keeps the object as its user wrote it. A copy follows the ledger, and so loses values in clear.
+        let kept = synced.filter(|_| is_home);
         let command = Command::PutWorkload {
             key: round.key.clone(),
             base: owned.generation,
             spec,
         };
+        self.propose_renewal(round, command, exposure, kept)
+            .await
+            .map(Some)
+    }
+
+    /// Proposes a renewal. Then publishes the warning `exposure`, and moves the mark `kept` to the new generation.
+    async fn propose_renewal(
+        &self,
+        round: &Round<'_>,
+        command: Command,
+        exposure: Option<String>,
+        kept: Option<Synced>,
+    ) -> Result<Step, RoundError> {
         let generation = match self.uplink.propose(command).await? {
             Outcome::Accepted { index } => Generation(index),
             Outcome::Rejected { rejection } => {
                 round.complain("Rejected", rejection.to_string());
-                return Ok(Some(Step::Finished(Next::After(PROPOSE_AGAIN))));
+                return Ok(Step::Finished(Next::After(PROPOSE_AGAIN)));
             }
         };
-        if exposure.is_some() {
+        if exposure.is_some()
+            && let Some(object) = round.object
+        {
             let event = Event {
                 type_: EventType::Warning,
                 reason: "RotateSecrets".into(),
@@ -175,8 +188,7 @@ impl Observer<'_> {
             round.publish(object, event).await;
         }
         round.remember(|memory| memory.decided = generation.0);
-        // The home keeps the object as its user wrote it. A copy follows the ledger, and so loses values in clear.
-        if is_home && let Some(synced) = synced {
+        if let Some((object, synced)) = round.object.zip(kept) {
             round
                 .note_synced(
                     object,
@@ -187,6 +199,6 @@ impl Observer<'_> {
                 )
                 .await?;
         }
-        Ok(Some(Step::Again))
+        Ok(Step::Again)
     }
 }

@@ -19,7 +19,7 @@ use crate::{
         watched::ObjectKey,
     },
     observe::{
-        edit::{self, Decision, Synced, View, Written, newest},
+        edit::{self, Decision, Synced, View, Written},
         editable,
         gitops::{self, Divergence, Turn},
         round::{Round, RoundError, Step},
@@ -39,6 +39,19 @@ struct Applied<'a> {
     spec: &'a WorkloadSpec,
     /// The ledger's generation that it last equalled.
     synced: Option<Generation>,
+}
+
+impl<'a> Applied<'a> {
+    /// `None` for an object that lacks the annotation, is invalid, or is being deleted.
+    fn of(round: &Round<'a>, written: Option<&'a Written>, synced: Option<Synced>) -> Option<Self> {
+        let written = written.filter(|it| !it.deleting)?;
+        Some(Self {
+            object: round.object.filter(|it| gitops::is_enabled(it))?,
+            written,
+            spec: written.spec.as_ref().ok()?,
+            synced: synced.map(|it| it.generation),
+        })
+    }
 }
 
 impl Observer<'_> {
@@ -62,22 +75,10 @@ impl Observer<'_> {
         round: &Round<'_>,
         slice: &Slice,
         written: Option<&Written>,
+        synced: Option<Synced>,
         decision: Decision,
     ) -> Screened {
-        let enabled = round.object.filter(|it| gitops::is_enabled(it));
-        let applied =
-            enabled
-                .zip(written.filter(|it| !it.deleting))
-                .and_then(|(object, written)| {
-                    let remembered = self.memories.recall(round.at, round.object).synced;
-                    let synced = newest(written.synced, remembered).map(|it| it.generation);
-                    Some(Applied {
-                        object,
-                        written,
-                        spec: written.spec.as_ref().ok()?,
-                        synced,
-                    })
-                });
+        let applied = Applied::of(round, written, synced);
         let screened = match (applied, round.owned.filter(|it| !it.removed)) {
             (Some(applied), _) if decision == Decision::Drop => {
                 self.outlive(round, slice, applied).await?
@@ -87,10 +88,10 @@ impl Observer<'_> {
             }
             _ => Continue(decision),
         };
-        Ok(screened.map_continue(|decision| {
+        if screened.is_continue() {
             self.divergences.set(round.key, None);
-            self.guests.screen(round.key.namespace.as_str(), decision)
-        }))
+        }
+        Ok(screened)
     }
 
     /// Keeps the object of a deleted workload, which its controller would create again. A much later commit does create it again.
