@@ -15,7 +15,7 @@ export const store = {
   workloads: new Map(),
   /** All workloads, the least safe first. @type {Workload[]} */
   sorted: [],
-  /** Why the page is out of date. @type {Problem | null} */
+  /** The cause of an outdated page. @type {Problem | null} */
   stale: null,
 };
 

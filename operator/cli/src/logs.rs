@@ -116,7 +116,11 @@ pub(crate) async fn run(
     let read = stream::iter(hosts).map(|host| printer.read(host, query.clone()));
     let read: Vec<_> = read.buffer_unordered(HOSTS_AT_ONCE).try_collect().await?;
     let hosts = read.iter().filter(|it| it.is_none()).count();
-    let containers = read.iter().flatten().map(|it| it.incomplete).sum();
+    let containers = read
+        .iter()
+        .flatten()
+        .map(|it| it.incomplete)
+        .fold(0, usize::saturating_add);
     if hosts > 0 {
         Err(Failure::Unanswered { hosts })
     } else if read.iter().flatten().all(|it| it.query.cursors.is_empty()) {
@@ -255,8 +259,12 @@ impl Printer<'_, '_> {
         // A container that has never restarted has no previous log.
         let is_incomplete =
             |it: &&LogStream| it.problem.is_some() && (it.cursor.is_some() || !self.logs.previous);
-        log.incomplete =
-            page.streams.iter().filter(is_incomplete).count() + page.skipped.min(1_000_000);
+        log.incomplete = page
+            .streams
+            .iter()
+            .filter(is_incomplete)
+            .count()
+            .saturating_add(page.skipped);
         for stream in page.streams.into_iter().take(MAX_CONTAINERS) {
             if !stream.lines.is_empty() {
                 let lines: Vec<_> = stream

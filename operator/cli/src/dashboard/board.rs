@@ -126,7 +126,7 @@ impl Board {
         }
     }
 
-    /// Why the board is out of date, and for how many seconds it has been.
+    /// The cause of an outdated board, and the board's age in seconds.
     fn staleness(&self) -> Option<Value> {
         let silence = self.contact.as_ref().map(|it| it.at.elapsed());
         let (mut problem, age) = match self.failures.values().min_by_key(|(_, since)| *since) {

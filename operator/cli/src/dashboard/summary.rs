@@ -21,7 +21,7 @@ pub(super) struct Summary {
     survives: Option<Survives>,
     /// As `kubectl hanse status` judges it.
     safety: Safety,
-    /// Why it is not safe.
+    /// The reason for a safety other than `Safe`.
     problem: Option<String>,
     hosts: Vec<Host>,
     /// Its global DNS names.
