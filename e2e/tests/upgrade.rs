@@ -31,7 +31,75 @@ const WEB: Workload = Workload {
 const LEASE: &str = "--lease=30s";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run upgrades` runs it"]
+async fn members_of_0c3f3fe_are_upgraded_one_at_a_time_and_data_stays() -> Result<()> {
+    let mut fleet = federation_of("0c3f3fe", &[LEASE]).await?;
+    let secret = format!(
+        "{{apiVersion: v1, kind: Secret, metadata: {{name: login}}, data: {{password: {MARK_64}}}}}"
+    );
+    let login = yaml::workload("login", "shop", "{mode: Duplicated}", &[&secret]);
+    fleet.apply_yaml(HOME, &login).await?;
+    fleet.await_ready(HOME, "login", "shop").await?;
+    run_with_data(&fleet).await?;
+    if env::var_os("RECORD_FIXTURES").is_some() {
+        return record(fleet, "0c3f3fe").await;
+    }
+    let no_surge = json!({"spec": {"failover": {"surge": "Never"}}});
+    fleet.patch_workload(HOME, &WEB, &no_surge).await?;
+    fleet.await_ready(HOME, "web", "shop").await?;
+    // The mover runs the operator's image, so each upgrade replaces it.
+    let applications = async |fleet: &Fleet| {
+        let mut all = pods(fleet).await?;
+        all.retain(|pod| !pod.starts_with("hanse-data-"));
+        anyhow::Ok(all)
+    };
+    let before = applications(&fleet).await?;
+    fleet.use_release(Release::current().await?);
+    for member in MEMBERS {
+        fleet.upgrade(&[member]).await?;
+        let operator = fleet.operator(member)?;
+        operator
+            .restart_with("--fence-image=hanse-operator:next")
+            .await?;
+        operator.restart_with("--raise-level-after=1s").await?;
+        fleet.await_admission(member, member).await?;
+        an_edit_reaches_every_host(&fleet, member).await?;
+        fleet.await_ready(HOME, "files", "shop").await?;
+        assert_eq!(applications(&fleet).await?, before, "after {member}");
+    }
+    fleet
+        .await_value(HOME, "federation/hanse", "default", "{.status.level}", "4")
+        .await?;
+    an_edit_reaches_every_host(&fleet, "raised").await?;
+    for workload in ["files", "login"] {
+        fleet.await_ready(HOME, workload, "shop").await?;
+    }
+    let primary = fleet.value(HOME, "fwl/files", "shop", "{.status.data.primary}");
+    assert_eq!(primary.await?, HOME);
+    assert_eq!(applications(&fleet).await?, before, "at level 4");
+    fleet.end().await
+}
+
+/// Runs the release's example of `spec.data` in the home. Simulated nodes run no gateway, so it has no follower.
+async fn run_with_data(fleet: &Fleet) -> Result<()> {
+    for name in ["first", "second"] {
+        let volume = format!(
+            "{{apiVersion: v1, kind: PersistentVolume, metadata: {{name: {name}}}, spec: {{accessModes: [ReadWriteOnce], \
+             capacity: {{storage: 9Gi}}, hostPath: {{path: /{name}}}}}}}"
+        );
+        fleet.apply_yaml(HOME, &format!("---\n{volume}")).await?;
+    }
+    let release = Release::of_commit("0c3f3fe").await?;
+    let example = fs::read_to_string(release.sources.join("examples/data-volumes.yaml"))?;
+    let at_home = format!("mode: Single, require: {{matchLabels: {{hanse.dev/member: {HOME}}}}}");
+    fleet
+        .apply_yaml(HOME, &example.replace("mode: Single", &at_home))
+        .await?;
+    fleet.await_ready(HOME, "files", "shop").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run upgrades` runs it"]
 async fn members_of_85c7827_are_upgraded_one_at_a_time_and_no_pod_restarts() -> Result<()> {
     let mut fleet = federation_of("85c7827", &[LEASE]).await?;
     let fenced = yaml::workload(
@@ -101,7 +169,7 @@ async fn members_of_85c7827_are_upgraded_one_at_a_time_and_no_pod_restarts() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run upgrades` runs it"]
 async fn members_of_e9f10fb_are_upgraded_at_once_and_take_edits() -> Result<()> {
     let flags = [
         "--raft-heartbeat=300ms",
@@ -157,13 +225,13 @@ async fn members_of_e9f10fb_are_upgraded_at_once_and_take_edits() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run upgrades` runs it"]
 async fn the_chart_of_each_release_is_upgraded_with_its_values_and_takes_its_examples() -> Result<()>
 {
     let mut fleet = Fleet::start("upgrade-chart", [MemberPlan::new(HOME)], Links::Direct).await?;
     let cluster = fleet.cluster(HOME)?;
     let today = Release::current().await?.chart();
-    for commit in ["e9f10fb", "85c7827"] {
+    for commit in ["e9f10fb", "85c7827", "0c3f3fe"] {
         let release = Release::of_commit(commit).await?;
         let values = format!("--values={}/values.yaml", release.chart());
         let member = "--set=member.name=lubeck,member.owner=amber,federation.found=true";

@@ -262,6 +262,35 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_workload_that_a_release_sealed_opens_with_the_key_in_its_data_directory() {
+        let directory = tempfile::tempdir().unwrap();
+        let archive = include_bytes!("../../e2e/releases/0c3f3fe/data.tar.gz");
+        let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(&archive[..]));
+        archive.unpack(directory.path()).unwrap();
+        let own = crate::identity::open_key(directory.path(), || [0; 32]).unwrap();
+        let state = include_str!("../../e2e/releases/0c3f3fe/state.json");
+        let state: hanse_core::state::State = serde_json::from_str(state).unwrap();
+        let login: WorkloadKey = "amber/shop/login".parse().unwrap();
+        let sealed = state
+            .workloads
+            .get(&login)
+            .unwrap()
+            .spec
+            .sealed
+            .clone()
+            .unwrap();
+
+        let share = state.key_share(&sealed.circle, &"riga".parse().unwrap());
+        let seed = AgeKey::for_shares(&own).open(&share.unwrap().ciphertext);
+        let key = AgeKey(seed.unwrap().try_into().unwrap());
+        let values = open(&key, &login, &sealed).unwrap();
+        assert_eq!(
+            serde_json::json!(values),
+            serde_json::json!({"Secret/login/data/password": "bWFya2VkLXZhbHVl"})
+        );
+    }
+
+    #[test]
     fn values_open_only_with_their_key_and_for_their_tenant() {
         let (key, web) = (AgeKey([1; 32]), "acme/shop/web".parse().unwrap());
         let values = Values([("Secret/login/data/a".to_owned(), "hunter2".into())].into());

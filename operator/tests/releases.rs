@@ -28,17 +28,24 @@ use serde_json::{Value, json};
 use tokio::io::DuplexStream;
 use tonic::transport::{Channel, Endpoint};
 
+/// The releases of formats 2 and 3.
+const RELEASES: [&str; 2] = ["85c7827", "0c3f3fe"];
+
 #[tokio::test]
-async fn the_log_and_the_snapshot_of_format_2_hold_the_state_that_the_release_read() {
-    let state = open("85c7827").await;
-    assert_eq!(json!(state), released_state("85c7827"));
-    assert_eq!(snapshot("85c7827"), state);
+async fn the_logs_and_the_snapshots_of_formats_2_and_3_hold_the_state_that_the_release_read() {
+    for commit in RELEASES {
+        let state = open(commit).await;
+        assert_eq!(json!(state), released_state(commit), "{commit}");
+        assert_eq!(snapshot(commit), state, "{commit}");
+    }
 }
 
 #[test]
-fn a_backup_of_format_2_is_verified_and_holds_the_state_that_the_release_read() {
-    let backup = Backup::read(&fixture("85c7827", "backup"), Level::NEWEST).unwrap();
-    assert_eq!(json!(backup.state), released_state("85c7827"));
+fn backups_of_formats_2_and_3_are_verified_and_hold_the_state_that_the_release_read() {
+    for commit in RELEASES {
+        let backup = Backup::read(&fixture(commit, "backup"), Level::NEWEST).unwrap();
+        assert_eq!(json!(backup.state), released_state(commit), "{commit}");
+    }
 }
 
 #[tokio::test]
