@@ -144,8 +144,9 @@ fn replicas(object: &Value, rolled_out: impl FnOnce() -> Result<(), Health>) -> 
     let steps = || {
         rolled_out()?;
         counts.at_least("readyReplicas", counts.wanted, "ready")?;
-        // API servers before 1.22 do not count it for every kind.
-        if object.pointer("/status/availableReplicas").is_some() {
+        // A status omits a count of zero. Without a minimum ready time, every ready replica is available.
+        let must_age = number(object, "/spec/minReadySeconds").is_some_and(|seconds| seconds > 0);
+        if must_age || object.pointer("/status/availableReplicas").is_some() {
             counts.at_least("availableReplicas", counts.wanted, "available")?;
         }
         counts.none_surplus()

@@ -118,6 +118,24 @@ fn a_deployment_is_ready_when_all_replicas_are_new_ready_and_available_and_no_ol
 }
 
 #[test]
+fn replicas_within_their_minimum_ready_time_are_not_available_although_the_status_omits_the_zero() {
+    let spec = json!({"replicas": 2, "minReadySeconds": 20});
+    let status = seen(json!({"replicas": 2, "updatedReplicas": 2, "readyReplicas": 2}));
+    for kind in [
+        "apps/v1/Deployment",
+        "apps/v1/ReplicaSet",
+        "apps/v1/StatefulSet",
+        "v1/ReplicationController",
+    ] {
+        assert_eq!(
+            health(kind, &spec, &status),
+            "0 of 2 replicas are available",
+            "{kind}"
+        );
+    }
+}
+
+#[test]
 fn a_rollout_is_over_when_its_strategy_has_nothing_left_to_replace() {
     let kind = "apps/v1/StatefulSet";
     let strategy = |strategy: Value| json!({"replicas": 3, "updateStrategy": strategy});
