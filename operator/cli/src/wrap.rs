@@ -15,7 +15,7 @@ use sha2::{Digest as _, Sha256};
 
 use self::{
     bundle::Chart,
-    exported::{claim_stems, is_claim_of, leave_out, maker, remove_empty},
+    exported::{claim_stems, is_claim_of, kept, leave_out, maker, remove_empty},
 };
 use crate::{
     failure::Failure,
@@ -166,6 +166,7 @@ fn rewrite(located: &mut Located, mesh: bool) -> Result<Vec<String>, String> {
     if !left.is_empty() {
         changes.push(format!("left out {}", left.join(", ")));
     }
+    changes.extend(kept(&located.object));
     if let Some(metadata) = located.object["metadata"].as_object_mut() {
         remove_empty(metadata, "namespace");
         if metadata

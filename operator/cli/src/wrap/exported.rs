@@ -109,6 +109,7 @@ pub(super) fn is_claim_of(object: &Value, stems: &[String]) -> bool {
 pub(super) fn leave_out(object: &mut Value) -> Vec<String> {
     let mut left = Vec::new();
     let is_exported = object.pointer("/metadata/uid").is_some();
+    let has_given_volume = has_given_volume(object);
     for name in SERVER_SET {
         take(object, &format!("/metadata/{name}"), &mut left);
     }
@@ -129,8 +130,65 @@ pub(super) fn leave_out(object: &mut Value) -> Vec<String> {
     }
     if is_exported {
         leave_out_set(object, &kind, &mut left);
+    } else if has_given_volume {
+        take(object, "/spec/volumeName", &mut left);
     }
     left
+}
+
+/// Whether a cluster chose the volume of a claim. The signs outlast a tool that cleans an export of its UID and status.
+fn has_given_volume(claim: &Value) -> bool {
+    // A provisioner names a volume after the UID of its claim.
+    let volume = claim["spec"]["volumeName"].as_str().unwrap_or_default();
+    let is_provisioned = volume
+        .strip_prefix("pvc-")
+        .is_some_and(|uid| uid.split('-').map(str::len).eq([8, 4, 4, 4, 12]));
+    let annotations = &claim["metadata"]["annotations"];
+    claim["kind"] == "PersistentVolumeClaim"
+        && (is_provisioned || !annotations["pv.kubernetes.io/bound-by-controller"].is_null())
+}
+
+/// A note for each remaining field that fits only some clusters. Either an author wrote the field, or it is left from a cleaned export.
+pub(super) fn kept(object: &Value) -> Vec<String> {
+    const PORT: &str = "that port free";
+    let spec = &object["spec"];
+    let mut node_ports = spec["ports"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|port| &port["nodePort"]);
+    let node_port = node_ports
+        .find(|number| !is_empty(number))
+        .unwrap_or(&Value::Null);
+    let fields = [
+        ("Service", "ports.nodePort", node_port, PORT),
+        (
+            "Service",
+            "healthCheckNodePort",
+            &spec["healthCheckNodePort"],
+            PORT,
+        ),
+        (
+            "PersistentVolumeClaim",
+            "volumeName",
+            &spec["volumeName"],
+            "that volume",
+        ),
+        (
+            "PersistentVolume",
+            "claimRef.uid",
+            &spec["claimRef"]["uid"],
+            "a claim with that UID",
+        ),
+        ("Pod", "nodeName", &spec["nodeName"], "that node"),
+    ];
+    fields
+        .into_iter()
+        .filter(|(kind, _, value, _)| object["apiVersion"] == "v1" && object["kind"] == *kind && !is_empty(value))
+        .map(|(_, field, value, need)| {
+            format!("kept `spec.{field}: {value}`, so every host needs {need}; remove the field if it comes from an export")
+        })
+        .collect()
 }
 
 /// Takes out fields that an author can write too. In an exported object it was the cluster that set them.
@@ -340,5 +398,48 @@ mod tests {
                 "`kustomize.toolkit.fluxcd.io/name`"
             ]
         );
+    }
+
+    #[test]
+    fn a_cleaned_export_loses_a_volume_that_its_cluster_chose() {
+        let bound = json!({"pv.kubernetes.io/bound-by-controller": "yes"});
+        for (annotations, volume) in [
+            (bound, "pv-1"),
+            (json!({}), "pvc-4a83a18e-c70c-41e8-a27f-000d3af4a99e"),
+        ] {
+            let mut claim = json!({
+                "apiVersion": "v1", "kind": "PersistentVolumeClaim",
+                "metadata": {"name": "x", "annotations": annotations}, "spec": {"volumeName": volume},
+            });
+            let left = leave_out(&mut claim);
+            assert_eq!(claim["spec"], json!({}));
+            assert_eq!(left.last().unwrap(), "`spec.volumeName`");
+        }
+    }
+
+    #[test]
+    fn a_port_or_a_volume_that_an_author_may_have_chosen_is_kept_with_a_note() {
+        let notes = |kind: &str, spec: Value| {
+            let mut object = json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": "x"}});
+            object["spec"] = spec;
+            leave_out(&mut object);
+            kept(&object)
+        };
+        assert_eq!(
+            notes(
+                "Service",
+                json!({"ports": [{"port": 80}, {"port": 81, "nodePort": 31088}]})
+            ),
+            [
+                "kept `spec.ports.nodePort: 31088`, so every host needs that port free; remove the field if it comes from an export"
+            ]
+        );
+        assert_eq!(
+            notes("PersistentVolumeClaim", json!({"volumeName": "nfs"})),
+            [
+                "kept `spec.volumeName: \"nfs\"`, so every host needs that volume; remove the field if it comes from an export"
+            ]
+        );
+        assert_eq!(notes("Service", json!({"ports": [{"port": 80}]})), [""; 0]);
     }
 }
