@@ -201,6 +201,9 @@ pub fn report(
         // A pod that needs it is not ready before, and without one it may never be bound. Of a Job only this tells why it does nothing.
         if !waits && id.group_kind.readiness() == Readiness::Claim && object.is_some_and(is_unbound)
         {
+            if worst.1.is_empty() {
+                worst.1 = format!("{} '{}' {}", id.group_kind.kind, id.name, kinds::UNBOUND);
+            }
             continue;
         }
         if let Some(remark) = object

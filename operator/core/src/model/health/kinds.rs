@@ -9,6 +9,7 @@ use super::{
 use crate::workload::{GroupKind, Readiness, Runs};
 
 pub(super) const OUTDATED: &str = "its controller has not seen the newest change";
+pub(super) const UNBOUND: &str = "is not bound to a volume";
 const UNSEEN: &str = "its controller has not seen it yet";
 
 /// By the rule of its kind. Its controller has seen its newest generation.
@@ -290,7 +291,7 @@ fn claim(object: &Value) -> Health {
     match text(object, "/status/phase") {
         "Bound" => Health::Ready,
         "Lost" => Health::failed("has lost its volume"),
-        _ => Health::progressing("is not bound to a volume"),
+        _ => Health::progressing(UNBOUND),
     }
 }
 

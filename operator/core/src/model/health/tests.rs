@@ -458,7 +458,12 @@ fn a_placement_is_as_good_as_its_worst_object() {
     let claim = ("PersistentVolumeClaim/data", Some(&claim));
     assert_eq!(
         of(&[(a, 3)], &[(a, Some(&good)), claim]),
-        expected(PlacementPhase::Ready, 3, true, "")
+        expected(
+            PlacementPhase::Ready,
+            3,
+            true,
+            "PersistentVolumeClaim 'data' is not bound to a volume"
+        )
     );
     let job = json!({"apiVersion": "batch/v1", "kind": "Job", "status": {"startTime": "2026-11-25T19:16:09Z", "active": 1}});
     assert_eq!(
