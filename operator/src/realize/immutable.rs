@@ -3,7 +3,10 @@
 
 use hanse_core::workload::{Departure, Manifest, OnImmutable};
 
-use super::{apply::Round, build::BuiltObject, claims, object_id::ObjectId, objects::Write};
+use super::{
+    apply::Round, build::BuiltObject, claims, object_id::ObjectId, objects::Write,
+    owned::managers_beside,
+};
 use crate::cluster::CallError;
 
 impl Round<'_> {
@@ -32,8 +35,11 @@ impl Round<'_> {
                 return CallError::Refused { code: 422, message };
             }
             Err(other) if says_so || other.is_transient() => return other,
-            Err(_) => false,
+            Err(_) => return error,
         };
+        if !says_so && let Some(clash) = self.clash(built, &error).await {
+            return clash;
+        }
         if !is_immutable {
             return error;
         }
@@ -45,6 +51,23 @@ impl Round<'_> {
         CallError::Immutable {
             message: format!("{error}{remedy}"),
         }
+    }
+
+    /// `error` with the other managers whose fields make a valid manifest invalid, if there are any. Server-side apply merges their list
+    /// items and fields with the manifest, and sees no conflict.
+    async fn clash(&self, built: &BuiltObject, error: &CallError) -> Option<CallError> {
+        let found = match self.host.objects.get(&built.id, &built.version).await {
+            Ok(found) => serde_json::to_value(found).ok()?,
+            Err(unread) => return unread.is_transient().then_some(unread),
+        };
+        let managers = Vec::from_iter(managers_beside(&found, &error.to_string()));
+        (!managers.is_empty()).then(|| CallError::Refused {
+            code: 422,
+            message: format!(
+                "{error}; the manifest clashes with fields that '{}' set in this cluster: undo that change",
+                managers.join("', '")
+            ),
+        })
     }
 
     /// Whether the user wants an object that cannot be changed to be made again.

@@ -3,6 +3,8 @@
 //! An API server records in `metadata.managedFields` which manager set which field. Only fields that Hanse applied are
 //! compared for drift: everything else in the object is somebody else's.
 
+use std::collections::BTreeSet;
+
 use hanse_core::{id::Digest, workload::ScalePath};
 use hanse_crds::names;
 use serde_json::{Map, Value};
@@ -87,6 +89,46 @@ pub(super) fn is_applied(object: &Value, field: &str) -> bool {
 /// Whether only other managers own it.
 pub(super) fn is_taken_over(object: &Value, field: &str) -> bool {
     !is_applied(object, field) && managers(object).any(|it| it["fieldsV1"].pointer(field).is_some())
+}
+
+/// The other managers with fields in a list or a block that `refusal` names. `refusal` has the form `FIELD: WHY; FIELD: WHY`.
+pub(super) fn managers_beside<'a>(object: &'a Value, refusal: &str) -> BTreeSet<&'a str> {
+    let blocks: Vec<Vec<&str>> = refusal
+        .split("; ")
+        .filter_map(|cause| {
+            let (field, _) = cause.split_once(": ")?;
+            let mut path: Vec<_> = field
+                .split('.')
+                .filter_map(|name| name.split('[').next())
+                .collect();
+            if !field.ends_with(']') {
+                path.pop();
+            }
+            // All of `spec` is too wide to point at a manager.
+            (path.len() > 1).then_some(path)
+        })
+        .collect();
+    managers(object)
+        .filter(|entry| {
+            blocks
+                .iter()
+                .any(|path| has_below(&entry["fieldsV1"], path))
+        })
+        .filter_map(|entry| entry["manager"].as_str())
+        .filter(|manager| *manager != names::FIELD_MANAGER)
+        .collect()
+}
+
+/// Whether `fields` has this path of names, through any item of each list on the way.
+fn has_below(fields: &Value, path: &[&str]) -> bool {
+    let Some((first, rest)) = path.split_first() else {
+        return true;
+    };
+    let mut children = fields.as_object().into_iter().flatten();
+    children.any(|(name, below)| match name.strip_prefix("f:") {
+        Some(field) => field == *first && has_below(below, rest),
+        None => has_below(below, path),
+    })
 }
 
 fn managers(object: &Value) -> impl Iterator<Item = &Value> {
@@ -247,5 +289,41 @@ mod tests {
             "kube-controller-manager",
         ];
         assert!(!own.into_iter().any(is_drift));
+    }
+
+    #[test]
+    fn a_clash_names_the_other_managers_of_the_refused_list_or_block() {
+        let entry = |manager: &str, field: &str| {
+            let container = json!({"k:{\"name\":\"main\"}": {field: {".": {}}}});
+            json!({"manager": manager, "fieldsV1": {"f:spec": {"f:containers": container}}})
+        };
+        let entries = [
+            entry("hanse", "f:ports"),
+            entry("kubectl-patch", "f:ports"),
+            entry("tuner", "f:livenessProbe"),
+        ];
+        let object = json!({"metadata": {"managedFields": entries}});
+        for (refusal, expected) in [
+            (
+                "spec.containers[0].ports[1].name: Duplicate value: \"http\"",
+                vec!["kubectl-patch"],
+            ),
+            (
+                "spec.containers[0].ports[1]: Duplicate value",
+                vec!["kubectl-patch"],
+            ),
+            (
+                "spec.type: Invalid value; spec.containers[0].livenessProbe.tcpSocket: Forbidden",
+                vec!["tuner"],
+            ),
+            ("spec.strategy.rollingUpdate: Forbidden", vec![]),
+            ("spec.size: must not shrink", vec![]),
+        ] {
+            assert_eq!(
+                Vec::from_iter(managers_beside(&object, refusal)),
+                expected,
+                "{refusal}"
+            );
+        }
     }
 }
