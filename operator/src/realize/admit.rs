@@ -113,6 +113,13 @@ impl Round<'_> {
                     return;
                 }
                 owner if self.stands_for_reference(built, &found, owner.as_ref()) => {
+                    let here = self.host.cluster.member.as_str();
+                    self.findings.lingering.extend(difference(
+                        &built.id,
+                        &built.object,
+                        &found.data,
+                        here,
+                    ));
                     built.shared = true;
                     return;
                 }
@@ -315,6 +322,18 @@ impl Round<'_> {
     }
 }
 
+/// A warning if the object that serves a reference in member `here` has other contents than the original. It names no key and no value.
+fn difference(id: &ObjectId, reference: &Value, found: &Value, here: &str) -> Option<String> {
+    let source = reference["metadata"]["annotations"][REFERENCE_ANNOTATION].as_str()?;
+    let differs = ["type", "data", "binaryData"]
+        .into_iter()
+        .any(|field| reference[field] != found[field]);
+    // The original is ahead of the ledger after each change.
+    (differs && source != here).then(|| {
+        format!("{id} in this cluster differs from the referenced original in '{source}', and pods here use it: update or delete it")
+    })
+}
+
 /// Whether Hanse has applied an object, whatever marks it has.
 pub(super) fn was_applied(object: &DynamicObject) -> bool {
     let mut managers = object.metadata.managed_fields.iter().flatten();
@@ -378,5 +397,27 @@ mod tests {
         let expected = json!({"kind": "ConfigMap", "data": {"a": "b"}, "metadata": {"name": "x"}});
         assert_eq!(content(found), expected);
         assert_eq!(content(applied), expected);
+    }
+
+    #[test]
+    fn another_secret_in_the_place_of_a_reference_is_reported_without_its_values() {
+        let id = ObjectId {
+            group: String::new(),
+            kind: "Secret".to_owned(),
+            namespace: "shop".to_owned(),
+            name: "login".to_owned(),
+        };
+        let secret = |password: &str| json!({"type": "Opaque", "data": {"password": password}});
+        let mut reference = secret("bmV3");
+        reference["metadata"] = json!({"annotations": {REFERENCE_ANNOTATION: "acme-1"}});
+        let warning = |password, here| difference(&id, &reference, &secret(password), here);
+        assert_eq!(
+            warning("b2xk", "acme-2").as_deref(),
+            Some(
+                "Secret 'login' in this cluster differs from the referenced original in 'acme-1', and pods here use it: update or delete it"
+            )
+        );
+        assert_eq!(warning("bmV3", "acme-2"), None);
+        assert_eq!(warning("b2xk", "acme-1"), None);
     }
 }

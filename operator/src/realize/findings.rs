@@ -36,7 +36,7 @@ pub(super) struct Findings {
     pub(super) transient: bool,
     /// Whether the API server is the cause, and neither the workload nor a webhook.
     pub(super) is_outage: bool,
-    /// Objects that left the list and are still there, in words. They do not keep the placement from being ready.
+    /// Objects that left the list and are still there, or that differ from the reference that they serve, in words. They do not keep the placement from being ready.
     pub(super) lingering: Vec<String>,
     /// What is said of objects that others change again and again, and how long each waits until it is set back.
     pub(super) contested: Vec<(String, Duration)>,
