@@ -8,25 +8,47 @@ use super::{
     build::BuiltObject,
     claims::{CLAIM, list},
     inventory::Inventory,
+    record::Record,
 };
 
 impl Round<'_> {
+    /// Whether the workload is placed here again before its objects from an earlier stay were removed.
+    pub(super) fn has_returned(&self) -> bool {
+        let key = self.key();
+        let applied = self
+            .host
+            .inventories
+            .lock()
+            .get(key)
+            .map(|known| known.epoch);
+        applied.is_some_and(|epoch| {
+            Record::is_return(
+                self.host.applied.lock().get(key),
+                epoch,
+                self.verified.placement(),
+            )
+        })
+    }
+
     /// Notes in the inventory an existing claim of an object that starts here. `before` is the inventory before this round.
     pub(super) async fn note_old_claims(&mut self, objects: &[BuiltObject], before: &Inventory) {
         let generation = self.verified.placement().generation;
         self.inventory
             .old_claims
             .retain(|_, noted| *noted == generation);
+        let has_returned = self.has_returned();
         let mut starting = Vec::new();
         for built in objects.iter().filter(|it| {
             it.id.is("", CLAIM) || it.object["spec"]["volumeClaimTemplates"].is_array()
         }) {
             let target = ScaleTarget::Object(built.id.manifest());
-            let is_elsewhere = self.verified.share().of(&target) == 0
-                && self.verified.spec().counts().of(&target) > 0;
+            let is_elsewhere = self.verified.placement().prepared
+                || (self.verified.share().of(&target) == 0
+                    && self.verified.spec().counts().of(&target) > 0);
             if is_elsewhere {
                 self.inventory.elsewhere.insert(built.id.clone());
             } else if (self.inventory.elsewhere.remove(&built.id)
+                || has_returned
                 || !before.objects.contains_key(&built.id))
                 && self
                     .inventory
@@ -40,9 +62,13 @@ impl Round<'_> {
         if starting.is_empty() || self.verified.spec().data.is_some() {
             return;
         }
-        let claims = list(&self.host.objects, &self.verified.consent().namespace)
-            .await
-            .unwrap_or_default();
+        let Ok(claims) = list(&self.host.objects, &self.verified.consent().namespace).await else {
+            // The next round looks again.
+            self.inventory
+                .elsewhere
+                .extend(starting.iter().map(|built| built.id.clone()));
+            return;
+        };
         // A claim that was just made has no volume yet, and none of the annotations that binding adds.
         let bound = claims.into_iter().filter(|it| {
             it.annotations

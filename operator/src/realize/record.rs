@@ -43,6 +43,20 @@ impl Record {
         }
     }
 
+    /// Whether `placement` follows a time without one, as far as a host can tell that missed the removal or did not finish it. `applied`
+    /// is the epoch in the inventory, and `last` the record of this process, which a removal and a restart erase.
+    pub(super) fn is_return(
+        last: Option<&Self>,
+        applied: Epoch,
+        placement: &AssignedPlacement,
+    ) -> bool {
+        // A new epoch with another share or generation is an ordinary change.
+        applied != placement.epoch
+            && last.is_none_or(|last| {
+                last.generation == placement.generation && last.share == placement.share
+            })
+    }
+
     /// This record if it is of the same decision; otherwise `wanted`, which is empty.
     pub(super) fn or(self, wanted: Self) -> Self {
         let decision = |record: &Self| (record.epoch, record.generation, record.role);
@@ -51,5 +65,37 @@ impl Record {
         } else {
             wanted
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::realize::fixture::Case;
+
+    #[test]
+    fn a_new_epoch_is_a_return_unless_an_edit_or_another_share_explains_it() {
+        let manifest = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "x"}});
+        let placement = Case::of(manifest).placement;
+        let (earlier, same) = (Epoch(3), Record::of(&placement));
+        let edited = Record {
+            generation: Generation(1),
+            ..same.clone()
+        };
+        let resized = Record {
+            share: [("*".parse().unwrap(), 9)].into_iter().collect(),
+            ..same.clone()
+        };
+        let returns = [
+            (None, earlier),
+            (Some(&same), earlier),
+            (None, placement.epoch),
+            (Some(&edited), earlier),
+            (Some(&resized), earlier),
+        ]
+        .map(|(last, applied)| Record::is_return(last, applied, &placement));
+        assert_eq!(returns, [true, true, false, false, false]);
     }
 }
