@@ -18,6 +18,7 @@
 //!   [`used`]: what others would lose with an object.
 //! - [`count`], [`autoscalers`]: replica counts. [`injected`]: fields that other controllers fill in. [`immutable`]: recreating objects.
 //! - [`prune`]: objects that left the list. [`claims`], [`old_claims`]: volumes that outlive their pods. [`bundle`]: the workloads of one chart.
+//! - [`schedules`]: keeps a `CronJob` from repeating a run after a takeover.
 //! - [`copies`]: the state of the copies of data in this member.
 //! - [`protected`]: the objects of others that a workload gets only with their consent.
 //! - [`confine`]: keeps a workload inside its namespace. [`send`], [`applier`]: make the API server enforce that too.
@@ -78,6 +79,7 @@ mod prune;
 mod record;
 mod remove;
 mod round;
+mod schedules;
 mod send;
 mod stop;
 mod strays;

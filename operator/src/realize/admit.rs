@@ -40,6 +40,7 @@ impl Round<'_> {
             }
         }
         self.note_old_claims(objects, &before).await;
+        self.note_schedules(objects);
         if self.record.prepared && before == self.inventory {
             return Ok(());
         }

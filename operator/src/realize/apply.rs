@@ -296,7 +296,7 @@ impl Round<'_> {
         if !built.shared && !self.inventory.objects.contains_key(&built.id) {
             self.admit_late(&mut built).await?;
         }
-        if built.shared {
+        if built.shared || self.clear_schedule(&built).await? {
             return Ok(());
         }
         if let Some(applied) = self.record.objects.get(&built.id)

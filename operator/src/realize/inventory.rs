@@ -47,7 +47,7 @@ pub(super) struct Inventory {
     /// made.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) stopped: BTreeSet<ObjectId>,
-    /// The objects with claim templates whose replicas run in another host.
+    /// The claims, objects with claim templates and `CronJob`s that are idle here while another host runs their pods.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) elsewhere: BTreeSet<ObjectId>,
     /// Claims that existed when the workload started here, each with the generation in which that is reported.
