@@ -21,11 +21,36 @@ use hanse_operator::{
     },
 };
 use kube::config::Kubeconfig;
+use tokio::runtime::{Builder, Runtime};
 use tracing::{info, warn};
 
-#[tokio::main]
-async fn main() -> ExitCode {
-    let result = match Arguments::parse().action {
+/// The stack of each thread of the runtime. Polling nested futures takes frames of up to 250 KiB each, and several times that without
+/// optimisation, which overflows the default of 2 MiB. This is sixteen times the default. Only the touched pages take memory.
+const STACK_BYTES: usize = 32 << 20;
+
+fn main() -> ExitCode {
+    let action = Arguments::parse().action;
+    let result = runtime()
+        .context("failed to start the runtime")
+        .and_then(|runtime| runtime.block_on(Box::pin(act(action))));
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("hanse-operator: {error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn runtime() -> io::Result<Runtime> {
+    Builder::new_multi_thread()
+        .thread_stack_size(STACK_BYTES)
+        .enable_all()
+        .build()
+}
+
+async fn act(action: Action) -> anyhow::Result<()> {
+    match action {
         Action::Run(arguments) => run(*arguments).await,
         Action::Fence(arguments) => fence(arguments).await,
         Action::Gateway(arguments) => serve_gateway(arguments).await,
@@ -34,13 +59,6 @@ async fn main() -> ExitCode {
         Action::Restore(volume) => restore(&volume),
         Action::Ready { addresses } => probe::await_ready(&addresses).await,
         Action::Crds => print_crds(),
-    };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("hanse-operator: {error:#}");
-            ExitCode::FAILURE
-        }
     }
 }
 
@@ -192,4 +210,27 @@ async fn stop_requested() {
         _ = tokio::signal::ctrl_c() => {}
     }
     info!("stopping");
+}
+
+#[cfg(test)]
+mod tests {
+    use std::hint::black_box;
+
+    use super::*;
+
+    /// Takes at least 8 KiB of the stack for each level, and returns the number of levels.
+    fn descend(levels: usize) -> usize {
+        let mut frame = [0_u8; 8 << 10];
+        black_box(&mut frame);
+        let depth = levels.checked_sub(1).map_or(0, |rest| descend(rest) + 1);
+        black_box(&frame);
+        depth
+    }
+
+    #[test]
+    fn a_task_may_use_twice_the_default_stack() {
+        let runtime = runtime().unwrap();
+        let task = runtime.spawn(async { descend(512) });
+        assert_eq!(runtime.block_on(task).unwrap(), 512);
+    }
 }
