@@ -7,6 +7,8 @@ set -euo pipefail
 [ $$ = 1 ] || { echo "this script changes mounts and routes: it runs only as PID 1 of its own namespaces" >&2; exit 2; }
 
 PODS=10.244.0.0/24
+# CoreDNS has an address of its own, because the load balancer of hanse-dns takes port 53 of the machine's address.
+CLUSTER_DNS=10.245.0.10
 
 # Waits up to two minutes until a command succeeds.
 await() {
@@ -24,6 +26,7 @@ network() {
   echo "$NAME" >/proc/sys/kernel/hostname
   await ip link show eth0
   ip link set lo up
+  ip address add "$CLUSTER_DNS/32" dev lo scope host
   ip address add "$ADDRESS/24" dev eth0
   ip link set eth0 up
   # The gateway forwards nothing, but the addresses of Services need a route.
@@ -105,7 +108,7 @@ kind: KubeletConfiguration
 authentication: {x509: {clientCAFile: $PWD/pki/ca.crt}}
 cgroupDriver: cgroupfs
 cgroupRoot: /$CGROUP
-clusterDNS: [$ADDRESS]
+clusterDNS: [$CLUSTER_DNS]
 clusterDomain: cluster.local
 enforceNodeAllocatable: []
 evictionHard: {memory.available: 10Mi}
@@ -127,7 +130,7 @@ END
   # Answers are cached for 30 s, as in most clusters.
   cat >Corefile <<END
 .:53 {
-  bind $ADDRESS
+  bind $CLUSTER_DNS
   cache 30
   kubernetes cluster.local {
     kubeconfig admin.kubeconfig
