@@ -80,11 +80,13 @@ func list(from store) {
 	fmt.Println(ids)
 }
 
-// A connection to PostgreSQL as a trusted user, with the simple query protocol.
+// A connection to PostgreSQL as the user app, with the simple query protocol.
 type database struct {
 	address    string
 	connection net.Conn
 	messages   *bufio.Reader
+	// The first message of the login, which its proof covers.
+	greeting string
 }
 
 func (db *database) request(id string) (string, error) {
@@ -115,11 +117,15 @@ func (db *database) query(query string) (string, error) {
 	return db.exchange("Q", query+"\x00")
 }
 
+func (db *database) send(kind, body string) error {
+	_, err := db.connection.Write(append(binary.BigEndian.AppendUint32([]byte(kind), uint32(4+len(body))), body...))
+	return err
+}
+
 // Sends a message, and returns the first column of the last row once the server is ready again.
 func (db *database) exchange(kind, body string) (value string, err error) {
 	db.connection.SetDeadline(time.Now().Add(writeTimeout))
-	message := append(binary.BigEndian.AppendUint32([]byte(kind), uint32(4+len(body))), body...)
-	if _, err := db.connection.Write(message); err != nil {
+	if err := db.send(kind, body); err != nil {
 		return "", err
 	}
 	for {
@@ -132,6 +138,10 @@ func (db *database) exchange(kind, body string) (value string, err error) {
 			return "", err
 		}
 		switch header[0] {
+		case 'R':
+			if err := db.authenticate(payload); err != nil {
+				return "", err
+			}
 		case 'D':
 			value = string(payload[6:])
 		case 'E':

@@ -10,6 +10,9 @@
 //	pod files DIRECTORY  stores a file for each request on port 8080
 //	pod write KIND ADDR  writes "files" or "rows" twenty times a second, and prints each acknowledged write
 //	pod list KIND ADDR   prints the ids of the stored writes
+//	pod shop DB FILES    answers on port 8080 as the web tier of examples/shop, with the stores at these two addresses
+//
+// Instead of KIND ADDR, write and list also take "shop URL DNS": a store of the web tier, whose name the server DNS resolves.
 package main
 
 import (
@@ -32,7 +35,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		log.Fatal("usage: pod pause|serve|count|tick|lines|get|load|files|write|list [ARGUMENTS]")
+		log.Fatal("usage: pod pause|serve|count|tick|lines|get|load|files|write|list|shop [ARGUMENTS]")
 	}
 	switch os.Args[1] {
 	case "pause":
@@ -52,12 +55,21 @@ func main() {
 	case "files":
 		serveFiles(os.Args[2])
 	case "write":
-		write(open(os.Args[2], os.Args[3]))
+		write(chosenStore(os.Args[2:]))
 	case "list":
-		list(open(os.Args[2], os.Args[3]))
+		list(chosenStore(os.Args[2:]))
+	case "shop":
+		serveShop(os.Args[2], os.Args[3])
 	default:
 		log.Fatalf("unknown job %q", os.Args[1])
 	}
+}
+
+func chosenStore(arguments []string) store {
+	if arguments[0] == "shop" {
+		return openShop(clientOf(resolverAt(arguments[2])), arguments[1])
+	}
+	return open(arguments[0], arguments[1])
 }
 
 func pause() {
@@ -141,22 +153,32 @@ func answer(client *http.Client, url string) string {
 	return fmt.Sprintf("%d %s", response.StatusCode, body)
 }
 
-// Each request resolves the name, opens a connection to the first address only, and is not retried.
-func load(server, host string) {
+func resolverAt(server string) *net.Resolver {
 	var dialer net.Dialer
-	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return dialer.DialContext(ctx, network, server+":53")
 	}}
-	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+}
+
+// Each request resolves the name, opens a connection to the first address only, and is not retried.
+func clientOf(resolver *net.Resolver) *http.Client {
+	var dialer net.Dialer
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
+		host, port, _ := strings.Cut(address, ":")
 		addresses, err := resolver.LookupIP(ctx, "ip4", host+".")
 		if err != nil {
 			return nil, err
 		}
-		return dialer.DialContext(ctx, network, addresses[0].String()+":80")
+		return dialer.DialContext(ctx, network, addresses[0].String()+":"+port)
 	}
-	client := &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
+	return &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
+}
+
+func load(server, host string) {
+	resolver := resolverAt(server)
+	client := clientOf(resolver)
 	if _, err := resolver.LookupIP(context.Background(), "ip4", host+"."); err != nil {
 		log.Fatal(err)
 	}
