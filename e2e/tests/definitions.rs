@@ -30,6 +30,8 @@ fn yaml_in(folder: &str) -> Result<Vec<String>> {
     let mut paths = fs::read_dir(&folder)?
         .map(|entry| Ok(entry?.path()))
         .collect::<Result<Vec<_>>>()?;
+    // The folder `examples/shop` has a story of its own.
+    paths.retain(|path| path.is_file());
     paths.sort();
     paths
         .iter()

@@ -33,7 +33,22 @@ const HOME: &str = "bergen";
 const SINGLES: [&str; 3] = ["quick", "fenced", "plain"];
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and containerd: `.ci/run pods` runs it"]
+#[ignore = "needs root, containerd, PostgreSQL and unbound: `.ci/run pods` runs it"]
+async fn the_shop_keeps_its_writes_through_a_drain_and_a_power_loss() -> Result<()> {
+    let outcomes = Box::pin(data::shop::run()).await?;
+    for store in [data::FILES.name, data::ORDERS.name] {
+        assert_eq!(outcomes[store]["drain"].lost_writes, 0, "{store}");
+        for event in ["drain", "power_loss"] {
+            // An outage is the time between the last write of the old primary and the first write of the new primary.
+            let outcome = &outcomes[store][event];
+            assert!(outcome.outage_s > 0.0, "{store}, {event}: {outcome:?}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root and containerd: `.ci/run outages` runs it"]
 async fn an_application_survives_upgrades_and_the_loss_of_a_cluster() -> Result<()> {
     if let Some(obstacle) = real::obstacle() {
         anyhow::bail!("not run: {obstacle}");

@@ -4,6 +4,7 @@
 //! primaries alternate between bergen and riga, so that the owner's cluster stays up and shows the status.
 
 mod setup;
+pub mod shop;
 mod writes;
 
 use std::{
@@ -52,16 +53,12 @@ pub type Outcomes = BTreeMap<&'static str, BTreeMap<&'static str, Outcome>>;
 
 /// Runs all events.
 pub async fn run(stores: &[Store]) -> Result<Outcomes> {
-    let mut drill = Drill {
-        fleet: setup::start(stores).await?,
-        writes: stores.iter().map(|it| Writes::new(*it)).collect(),
-        outcomes: Outcomes::new(),
-    };
+    let mut drill = Drill::new(setup::start(stores).await?, stores, Clients::InPods);
     drill
         .await_copies(HOME, &["bergen", "riga"], "Current")
         .await?;
     drill.start_clients().await?;
-    drill.drain().await?;
+    drill.drain(&MEMBERS).await?;
     drill.power_loss().await?;
     drill.partition().await?;
     drill.stale_copy().await?;
@@ -69,8 +66,44 @@ pub async fn run(stores: &[Store]) -> Result<Outcomes> {
     Ok(drill.outcomes)
 }
 
+/// The place of the clients.
+#[derive(Clone, Copy)]
+enum Clients {
+    /// Each member has a pod for each store, which calls the store's Service.
+    InPods,
+    /// The switch has a process for each store, which calls the web tier of the [`shop`].
+    Outside,
+}
+
+impl Clients {
+    fn read_logs(self, fleet: &RealFleet, writes: &mut Writes) -> Result<()> {
+        match self {
+            Self::InPods => writes.read_logs(fleet),
+            Self::Outside => shop::read_log(fleet, writes),
+        }
+    }
+
+    /// The ids of the writes that `store` has.
+    async fn list(self, fleet: &RealFleet, store: Store) -> Result<String> {
+        match self {
+            Self::InPods => {
+                let Store {
+                    name,
+                    kind,
+                    address,
+                } = store;
+                let list =
+                    format!("kubectl exec -n shop {HOME}-{name} -- /pod list {kind} {address}");
+                fleet.machine(HOME)?.shell(&list).await
+            }
+            Self::Outside => shop::list(fleet, store).await,
+        }
+    }
+}
+
 struct Drill {
     fleet: RealFleet,
+    clients: Clients,
     writes: Vec<Writes>,
     outcomes: Outcomes,
 }
@@ -84,14 +117,24 @@ fn namespace_in(machine: &Machine) -> &'static str {
 }
 
 impl Drill {
-    async fn drain(&mut self) -> Result<()> {
+    fn new(fleet: RealFleet, stores: &[Store], clients: Clients) -> Self {
+        Self {
+            fleet,
+            clients,
+            writes: stores.iter().copied().map(Writes::new).collect(),
+            outcomes: Outcomes::new(),
+        }
+    }
+
+    /// Moves the primaries to bergen. `writers` names the clients that must write afterwards.
+    async fn drain(&mut self, writers: &[&str]) -> Result<()> {
         self.shell("riga", "kubectl hanse cordon riga").await?;
         self.shell(HOME, "kubectl hanse drain lubeck --wait")
             .await?;
         self.await_copies("bergen", &[HOME, "riga"], "Current")
             .await?;
         self.shell("riga", "kubectl hanse uncordon riga").await?;
-        self.judge("drain", &MEMBERS, None).await
+        self.judge("drain", writers, None).await
     }
 
     async fn power_loss(&mut self) -> Result<()> {
@@ -227,7 +270,7 @@ impl Drill {
     fn read_logs(&mut self) -> Result<()> {
         self.writes
             .iter_mut()
-            .try_for_each(|it| it.read_logs(&self.fleet))
+            .try_for_each(|writes| self.clients.read_logs(&self.fleet, writes))
     }
 
     /// Waits until the clients in `members` have written again.
@@ -251,16 +294,15 @@ impl Drill {
         lost: Option<&str>,
     ) -> Result<()> {
         self.await_clients(members).await?;
-        let home = self.fleet.machine(HOME)?;
+        let clients = self.clients;
+        let fleet = &self.fleet;
+        let home = fleet.machine(HOME)?;
         let outages: Vec<Value> =
             serde_json::from_str(&home.shell("kubectl hanse outages -o json").await?)?;
         let outage = outages.iter().rfind(|it| it["member"].as_str() == lost);
         for writes in &mut self.writes {
-            let Store {
-                name,
-                kind,
-                address,
-            } = writes.store;
+            let store = writes.store;
+            let name = store.name;
             let mut losses = outage
                 .and_then(|it| it["data"].as_array())
                 .into_iter()
@@ -268,9 +310,8 @@ impl Drill {
             let reported = losses.find(|it| it["workload"] == format!("amber/shop/{name}"));
             let after_ms = reported.and_then(|it| it["afterMs"].as_u64());
             ensure!(after_ms.is_some() == lost.is_some(), "{name}: {outages:?}");
-            let list = format!("kubectl exec -n shop {HOME}-{name} -- /pod list {kind} {address}");
             let stored = await_condition("the writes are listed", SOON, async || {
-                home.shell(&list).await
+                clients.list(fleet, store).await
             })
             .await?;
             let outcome = writes

@@ -33,9 +33,15 @@ pub(super) async fn with_gateways_and(fleet: &RealFleet, helm_flags: &str) -> Re
             .await?;
         machine.shell(grant).await?;
     }
+    await_gateways(fleet, "").await
+}
+
+/// Waits until `kubectl hanse check` with these flags passes in each member, and shows the address of its gateway.
+pub(super) async fn await_gateways(fleet: &RealFleet, check_flags: &str) -> Result<()> {
+    let check = format!("kubectl hanse check {check_flags}");
     for machine in &fleet.machines {
         await_condition("the gateway is published", SOON, async || {
-            let checks = machine.shell("kubectl hanse check").await?;
+            let checks = machine.shell(&check).await?;
             ensure!(
                 checks.contains(&format!("{}:7445", machine.address())),
                 "{checks}"
@@ -48,39 +54,14 @@ pub(super) async fn with_gateways_and(fleet: &RealFleet, helm_flags: &str) -> Re
 }
 
 async fn install(fleet: &RealFleet, helm_flags: &str) -> Result<()> {
-    let founder = &fleet.machines[0];
-    for (machine, owner) in fleet.machines.iter().zip(OWNERS) {
-        let variables = format!(
-            "NAME={} OWNER={owner} ADDRESS={}:7443",
-            machine.name(),
-            machine.address()
-        );
-        let block = if machine.name() == founder.name() {
-            "federation.found=true"
-        } else {
-            founder
-                .shell(&commands("kubectl hanse invite", &variables)?)
-                .await?;
-            "federation.invitationSecret"
-        };
-        let install = commands(block, &variables)?
-            .replace("helm install", &format!("helm install {helm_flags}"));
-        tokio::try_join!(machine.shell(&install), provide_load_balancer(machine))?;
+    federate(fleet, helm_flags).await?;
+    for machine in &fleet.machines {
         machine
             .apply(include_str!("../../../examples/hosting-policy.yaml"))
             .await?;
-    }
-    for machine in &fleet.machines {
         machine
             .shell("kubectl wait hostingpolicy guests --for=condition=Published")
             .await?;
-        // `kubectl wait` fails at once for an index that a list does not have yet.
-        let third_voter = "kubectl get federation hanse --output=jsonpath='{.status.voters[2]}'";
-        await_condition("three members vote", SOON, async || {
-            ensure!(!machine.shell(third_voter).await?.is_empty(), "no voter");
-            Ok(())
-        })
-        .await?;
         await_condition("all checks pass", SOON, async || {
             machine.shell("kubectl hanse check").await
         })
@@ -89,16 +70,51 @@ async fn install(fleet: &RealFleet, helm_flags: &str) -> Result<()> {
     Ok(())
 }
 
+/// Installs the chart in each cluster, and waits until all three members vote.
+pub(super) async fn federate(fleet: &RealFleet, helm_flags: &str) -> Result<()> {
+    let founder = &fleet.machines[0];
+    for (machine, owner) in fleet.machines.iter().zip(OWNERS) {
+        let variables = format!(
+            "NAME={} OWNER={owner} ADDRESS={}:7443",
+            machine.name(),
+            machine.address()
+        );
+        let marker = if machine.name() == founder.name() {
+            "federation.found=true"
+        } else {
+            founder
+                .shell(&commands("kubectl hanse invite", &variables)?)
+                .await?;
+            "federation.invitationSecret"
+        };
+        let install = commands(marker, &variables)?
+            .replace("helm install", &format!("helm install {helm_flags}"));
+        tokio::try_join!(machine.shell(&install), provide_load_balancer(machine))?;
+    }
+    for machine in &fleet.machines {
+        // `kubectl wait` fails at once for an index that a list does not have yet.
+        let third_voter = "kubectl get federation hanse --output=jsonpath='{.status.voters[2]}'";
+        await_condition("three members vote", SOON, async || {
+            ensure!(!machine.shell(third_voter).await?.is_empty(), "no voter");
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+/// The first block of shell commands in `page` that contains `marker`.
+pub(super) fn block<'a>(page: &'a str, marker: &str) -> Result<&'a str> {
+    page.split("```sh\n")
+        .skip(1)
+        .filter_map(|rest| rest.split("```").next())
+        .find(|block| block.contains(marker))
+        .with_context(|| format!("the README has no command with {marker}"))
+}
+
 /// The README's code block that contains `marker`, with other values for its variables.
 fn commands(marker: &str, variables: &str) -> Result<String> {
-    let mut blocks = README
-        .split("```sh\n")
-        .skip(1)
-        .filter_map(|rest| rest.split("```").next());
-    let block = blocks
-        .find(|block| block.contains(marker))
-        .with_context(|| format!("the README has no command with {marker}"))?;
-    let lines = block.lines().map(|line| {
+    let lines = block(README, marker)?.lines().map(|line| {
         if line.starts_with("NAME=") || line.starts_with("OWNER=") {
             variables
         } else {

@@ -2,14 +2,20 @@
 
 use std::{fs, path::Path, process::Stdio};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use tokio::{
     io::AsyncReadExt as _,
     process::{Child, Command},
 };
 
 use super::RealFleet;
-use crate::{dns::NameServer, port::free_ports, process::Process, testbed::Testbed};
+use crate::{
+    condition::{SOON, await_condition},
+    dns::NameServer,
+    port::free_ports,
+    process::Process,
+    testbed::Testbed,
+};
 
 /// The address of the resolver.
 pub const RESOLVER: &str = "192.0.2.1";
@@ -20,8 +26,22 @@ const PARENT: &str = "192.0.2.2";
 const APEX: &str = "$TTL 300\nexample.com. SOA ns.example.com. hostmaster.example.com. 1 7200 1800 1209600 1\nexample.com. NS ns.example.com.\n";
 
 impl RealFleet {
+    /// Gives each name server an address and delegates the zone to all of them. Returns the parent zone and the resolver once
+    /// `kubectl hanse check` passes. Both end when they are dropped.
+    pub async fn delegate_zone(&self) -> Result<[Process; 2]> {
+        let servers = self.start_resolver(&delegation(self).await?).await?;
+        let check = format!("kubectl hanse check --resolver {RESOLVER}");
+        for machine in &self.machines {
+            await_condition("the delegation is verified", SOON, async || {
+                machine.shell(&check).await
+            })
+            .await?;
+        }
+        Ok(servers)
+    }
+
     /// Starts a server of `example.com` with `records`, and a resolver with default caching. Both end when they are dropped.
-    pub async fn start_resolver(&self, records: &str) -> Result<[Process; 2]> {
+    async fn start_resolver(&self, records: &str) -> Result<[Process; 2]> {
         self.switch.ip("link set lo up").await?;
         self.switch
             .ip(&format!("address replace {PARENT}/24 dev switch"))
@@ -80,6 +100,33 @@ impl RealFleet {
             .context("the client could not resolve the name")?;
         Ok(load)
     }
+}
+
+/// The records that `kubectl hanse check` asks for.
+async fn delegation(fleet: &RealFleet) -> Result<String> {
+    let mut records = Vec::new();
+    for machine in &fleet.machines {
+        machine
+            .assign_load_balancer("hanse-system", "hanse-dns")
+            .await?;
+        let printed = async || {
+            let said = machine
+                .shell(&format!(
+                    "! kubectl hanse check --resolver {RESOLVER} -o json"
+                ))
+                .await?;
+            let quoted: Vec<_> = said
+                .split('`')
+                .skip(1)
+                .step_by(2)
+                .filter(|quote| quote.contains("hanse-ns"))
+                .collect();
+            ensure!(quoted.len() == 2, "{said}");
+            Ok(quoted.join("\n"))
+        };
+        records.push(await_condition("the check prints the delegation", SOON, printed).await?);
+    }
+    Ok(records.join("\n"))
 }
 
 /// Starts `CoreDNS` on loopback, with one thread and `records` in a static zone `example.com`.

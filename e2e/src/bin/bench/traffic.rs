@@ -9,7 +9,7 @@ use anyhow::{Result, bail, ensure};
 use clap::Args;
 use hanse_e2e::{
     SOON, await_condition,
-    real::{self, Machine, POD_IMAGE, RealFleet, install, resolver::RESOLVER},
+    real::{self, Machine, POD_IMAGE, RealFleet, install},
 };
 use serde_json::{Map, Value, json};
 use tokio::{process::Child, time::sleep};
@@ -70,15 +70,7 @@ async fn outages() -> Result<Map<String, Value>> {
     let mut fleet = RealFleet::start("bench-traffic", &MEMBERS).await?;
     install::as_the_readme_says(&fleet).await?;
     upgrade(&fleet, "dns.zones={apps.example.com=amber}").await?;
-    let _resolver = fleet.start_resolver(&delegation(&fleet).await?).await?;
-    for machine in &fleet.machines {
-        await_condition("the delegation is verified", SOON, async || {
-            machine
-                .shell(&format!("kubectl hanse check --resolver {RESOLVER}"))
-                .await
-        })
-        .await?;
-    }
+    let _resolver = fleet.delegate_zone().await?;
     let example = include_str!("../../../../examples/traffic.yaml");
     let image = format!("{POD_IMAGE}\n                args: [serve]");
     fleet
@@ -137,33 +129,6 @@ async fn upgrade(fleet: &RealFleet, value: &str) -> Result<()> {
         machine.shell("kubectl -n hanse-system rollout status statefulset/hanse deployment/hanse-standby && kubectl hanse status --wait").await?;
     }
     Ok(())
-}
-
-/// The records that `kubectl hanse check` asks for.
-async fn delegation(fleet: &RealFleet) -> Result<String> {
-    let mut records = Vec::new();
-    for machine in &fleet.machines {
-        machine
-            .assign_load_balancer("hanse-system", "hanse-dns")
-            .await?;
-        let printed = async || {
-            let said = machine
-                .shell(&format!(
-                    "! kubectl hanse check --resolver {RESOLVER} -o json"
-                ))
-                .await?;
-            let quoted: Vec<_> = said
-                .split('`')
-                .skip(1)
-                .step_by(2)
-                .filter(|it| it.contains("hanse-ns"))
-                .collect();
-            ensure!(quoted.len() == 2, "{said}");
-            Ok(quoted.join("\n"))
-        };
-        records.push(await_condition("the check prints the delegation", SOON, printed).await?);
-    }
-    Ok(records.join("\n"))
 }
 
 /// Waits until each member serves one replica behind its load balancer.

@@ -19,7 +19,8 @@ const VOLUMES: usize = 10;
 
 const RIGHTS: &str = r#"--set-json 'rbac.extraKinds=[{"apiGroups": ["postgresql.cnpg.io"], "resources": ["clusters"]}]'"#;
 
-pub(super) async fn start(stores: &[Store]) -> Result<RealFleet> {
+/// Boots the machines with volumes for the copies, and with the operator of `CloudNativePG` if a store needs it.
+pub(super) async fn boot(name: &str, stores: &[Store]) -> Result<RealFleet> {
     if let Some(obstacle) = real::obstacle() {
         bail!("not run: {obstacle}");
     }
@@ -34,10 +35,18 @@ pub(super) async fn start(stores: &[Store]) -> Result<RealFleet> {
             bail!("failed to build CloudNativePG");
         }
     }
-    let fleet = RealFleet::start("data", &MEMBERS).await?;
+    let fleet = RealFleet::start(name, &MEMBERS).await?;
     if has_database {
         try_join_all(fleet.machines.iter().map(|it| install_operator(it, &cnpg))).await?;
     }
+    for machine in &fleet.machines {
+        machine.add_volumes(VOLUMES).await?;
+    }
+    Ok(fleet)
+}
+
+pub(super) async fn start(stores: &[Store]) -> Result<RealFleet> {
+    let fleet = boot("data", stores).await?;
     install::with_gateways_and(&fleet, RIGHTS).await?;
     let kinds = [
         json!({"kind": "PersistentVolumeClaim"}),
@@ -47,7 +56,6 @@ pub(super) async fn start(stores: &[Store]) -> Result<RealFleet> {
     let grants =
         json!(kinds.map(|it| json!({"op": "add", "path": "/spec/grants/0/kinds/-", "value": it})));
     for machine in &fleet.machines {
-        machine.add_volumes(VOLUMES).await?;
         machine
             .shell(&format!(
                 "kubectl patch hostingpolicy guests --type=json -p '{grants}'"
@@ -76,7 +84,7 @@ async fn install_operator(machine: &Machine, directory: &Path) -> Result<()> {
         .map(drop)
 }
 
-/// The example with the images of these machines. The client knows no SCRAM.
+/// The example with the images of these machines. The clients have no password.
 fn example(store: Store) -> String {
     if store.name == ORDERS.name {
         let image = "registry.example/postgresql:15\n        postgresql: {pg_hba: [host app app all trust]}";

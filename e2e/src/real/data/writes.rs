@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
+    path::Path,
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -55,7 +56,7 @@ fn seconds(milliseconds: u64) -> f64 {
 fn parse(line: &str) -> Option<(String, Write)> {
     let mut fields = line
         .strip_suffix('\n')?
-        .split_once(" stdout F acknowledged ")?
+        .split_once("acknowledged ")?
         .1
         .split(' ');
     let id = fields.next()?.to_owned();
@@ -86,15 +87,19 @@ impl Writes {
                 let pod = pod?.path();
                 if pod.to_string_lossy().contains(&client) {
                     for log in workspace::files_below(&pod)? {
-                        self.by_id.extend(
-                            fs::read_to_string(log)?
-                                .split_inclusive('\n')
-                                .filter_map(parse),
-                        );
+                        self.read_log(&log)?;
                     }
                 }
             }
         }
+        Ok(())
+    }
+
+    /// Reads the output of one client.
+    pub(super) fn read_log(&mut self, log: &Path) -> Result<()> {
+        let text = fs::read_to_string(log)?;
+        self.by_id
+            .extend(text.split_inclusive('\n').filter_map(parse));
         Ok(())
     }
 

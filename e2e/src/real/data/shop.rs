@@ -1,0 +1,166 @@
+//! The application of `examples/shop`, set up by the commands of its README, through a drain and a power loss.
+//!
+//! The clients are outside all clusters. They ask a resolver for the host name, and write through the web tier.
+
+use std::{fs, path::PathBuf};
+
+use anyhow::{Result, ensure};
+use tokio::process::Command;
+
+use super::{
+    Clients, Drill, FILES, HOME, ORDERS, Outcomes, Store, namespace_in, setup, writes::Writes,
+};
+use crate::{
+    condition::{SOON, await_condition},
+    process::Process,
+    real::{POD_IMAGE, RealFleet, install, resolver::RESOLVER},
+    testbed::Testbed,
+    tool::output_of,
+    workspace,
+};
+
+const README: &str = include_str!("../../../../examples/shop/README.md");
+
+const HOST_NAME: &str = "shop.apps.example.com";
+
+/// The name with which the ids of the clients' writes begin.
+const CUSTOMER: &str = "customer";
+
+const STORES: [Store; 2] = [FILES, ORDERS];
+
+/// Runs both events.
+pub async fn run() -> Result<Outcomes> {
+    let fleet = Box::pin(setup::boot("shop", &STORES)).await?;
+    copy_example(&fleet)?;
+    let _resolver = Box::pin(install_example(&fleet)).await?;
+    let mut drill = Drill::new(fleet, &STORES, Clients::Outside);
+    drill
+        .await_copies(HOME, &["bergen", "riga"], "Current")
+        .await?;
+    await_storefront(&drill.fleet).await?;
+    await_guest_log(&drill.fleet).await?;
+    let clients = start_clients(&drill.fleet).await?;
+    drill.await_clients(&[CUSTOMER]).await?;
+
+    drill.drain(&[CUSTOMER]).await?;
+
+    drill.fleet.power_off("bergen").await?;
+    drill.await_copies("riga", &[HOME], "Current").await?;
+    drill
+        .judge("power_loss", &[CUSTOMER], Some("bergen"))
+        .await?;
+
+    drop(clients);
+    drill.fleet.end().await?;
+    Ok(drill.outcomes)
+}
+
+/// Puts the example into the working directory of the machines, with the images that they have.
+fn copy_example(fleet: &RealFleet) -> Result<()> {
+    let original = workspace::root().join("examples/shop");
+    let copy = fleet.work.path().join("examples/shop");
+    fs::create_dir_all(&copy)?;
+    for file in ["values.yaml", "hosting-policy.yaml", "workloads.yaml"] {
+        let text = fs::read_to_string(original.join(file))?
+            .replace("registry.example/shop:1", POD_IMAGE)
+            .replace("ghcr.io/cloudnative-pg/", "registry.example/");
+        fs::write(copy.join(file), text)?;
+    }
+    Ok(())
+}
+
+/// Returns the parent zone and the resolver, which end when they are dropped.
+async fn install_example(fleet: &RealFleet) -> Result<[Process; 2]> {
+    // A cluster of one node gains nothing from a second gateway pod.
+    let flags = "--values examples/shop/values.yaml --set gateway.replicas=1";
+    install::federate(fleet, flags).await?;
+    for machine in &fleet.machines {
+        machine
+            .assign_load_balancer("hanse-system", "hanse-gateway")
+            .await?;
+        if machine.name() != HOME {
+            let consent = install::block(README, "hosting-policy.yaml")?;
+            machine.shell(consent).await?;
+        }
+    }
+    let resolver = fleet.delegate_zone().await?;
+    install::await_gateways(fleet, &format!("--resolver {RESOLVER}")).await?;
+    let apply = install::block(README, "workloads.yaml")?;
+    fleet.machine(HOME)?.shell(apply).await?;
+    Ok(resolver)
+}
+
+/// Waits until each member has a ready web pod, and the host name has the addresses of all three.
+async fn await_storefront(fleet: &RealFleet) -> Result<()> {
+    let home = fleet.machine(HOME)?;
+    // The planner may have placed the replicas before each member had the key of the login.
+    home.shell("kubectl hanse rebalance storefront -n shop")
+        .await?;
+    let get = "kubectl get fwl storefront -n shop -o jsonpath='{.status.placements[*].ready} {.status.traffic[0].addresses[2]}'";
+    await_condition("all members serve the storefront", SOON, async || {
+        for machine in &fleet.machines {
+            machine
+                .assign_load_balancer(namespace_in(machine), "storefront")
+                .await?;
+        }
+        let status = home.shell(get).await?;
+        ensure!(status.starts_with("1 1 1 192."), "{status}");
+        Ok(())
+    })
+    .await?;
+    Ok(())
+}
+
+async fn await_guest_log(fleet: &RealFleet) -> Result<()> {
+    let home = fleet.machine(HOME)?;
+    let read = "kubectl hanse logs storefront -n shop --member riga --tail 1";
+    await_condition("the owner reads a log in riga", SOON, async || {
+        let log = home.shell(read).await?;
+        ensure!(
+            log.starts_with("[riga/storefront-") && log.contains("the shop is open"),
+            "{log}"
+        );
+        Ok(())
+    })
+    .await?;
+    Ok(())
+}
+
+/// Starts one client for each store. The clients end when they are dropped.
+async fn start_clients(fleet: &RealFleet) -> Result<Vec<Process>> {
+    let testbed = Testbed::ready().await?;
+    let mut clients = Vec::new();
+    for store in STORES {
+        clients.push(Process::spawn(
+            "the client",
+            client(fleet, "write", store).await?,
+            &client_log(fleet, store),
+            testbed.reaper(),
+        )?);
+    }
+    Ok(clients)
+}
+
+pub(super) fn read_log(fleet: &RealFleet, writes: &mut Writes) -> Result<()> {
+    writes.read_log(&client_log(fleet, writes.store))
+}
+
+/// The ids in `store`, as the web tier lists them.
+pub(super) async fn list(fleet: &RealFleet, store: Store) -> Result<String> {
+    let mut command = client(fleet, "list", store).await?;
+    output_of("pod list", &mut command, "").await
+}
+
+async fn client(fleet: &RealFleet, job: &str, store: Store) -> Result<Command> {
+    let program = Testbed::node_programs().await?.join("pod");
+    let url = format!("http://{HOST_NAME}/{}/", store.name);
+    let mut command = fleet.switch.namespace.command(program);
+    command
+        .args([job, "shop", &url, RESOLVER])
+        .env("HOSTNAME", CUSTOMER);
+    Ok(command)
+}
+
+fn client_log(fleet: &RealFleet, store: Store) -> PathBuf {
+    fleet.work.path().join(format!("client-{}.log", store.name))
+}
