@@ -3,6 +3,7 @@
 //! Each test runs the binary, because a panic in an operator ends its process; the binary tells the seed first.
 
 use std::{
+    ops::Range,
     process::{Command, Output},
     thread,
 };
@@ -59,16 +60,87 @@ const fn first_seen(mutation: Mutation) -> u64 {
     }
 }
 
+/// The simulator's words for the violations that `docs/robustness.md` names for a guard.
+const fn violations(guard: Mutation) -> &'static [&'static str] {
+    match guard {
+        // A panic of the engine names its file. A replica that is not open, or that gets no log, stays behind the others.
+        Mutation::Sync | Mutation::FreshSeat => {
+            &["have another history", "/openraft", "the replica of "]
+        }
+        Mutation::StoreVote => &[" was in term "],
+        Mutation::CheckSequence => &["are free again"],
+        Mutation::CheckGeneration => &["outside its domicile", "is placed and not wanted"],
+        // The oracle sees the two copies in the clusters, or earlier in the ledger.
+        Mutation::HearQuorum
+        | Mutation::EndLease
+        | Mutation::WaitForFence
+        | Mutation::WaitForStop
+        | Mutation::StopSingles
+        | Mutation::SeeRemoval => &[" and on ", "while it may run on"],
+        Mutation::RequireRemoval => &["and not to be removed there"],
+        Mutation::AwaitTurn => &["act at once"],
+        Mutation::CheckLeader => &["leads without an election", "has used up the terms"],
+        Mutation::CheckSnapshot => &["has installed a forged snapshot"],
+        Mutation::CheckStatement => &["runs a forged workload", "was deleted without its owner"],
+        Mutation::CheckVoters => &["believes that the liar is the only voter"],
+        Mutation::CheckLease => &["holds a lease that no leader granted"],
+    }
+}
+
+/// The seed and the report of each failure. A report begins with `seed N`, and the report of a panic has several lines.
+fn failures(said: &str) -> Vec<(u64, String)> {
+    let mut failures: Vec<(u64, String)> = Vec::new();
+    for line in said.lines() {
+        let seed = line
+            .strip_prefix("seed ")
+            .and_then(|rest| rest.split([',', ':']).next()?.parse().ok());
+        if let Some(seed) = seed {
+            failures.push((seed, line.to_owned()));
+        } else if let Some((_, report)) = failures.last_mut() {
+            report.push('\n');
+            report.push_str(line);
+        }
+    }
+    failures
+}
+
+/// A missing guard can break another promise first, so the search goes on after such a seed. It ends after ten of them, because the
+/// table in `docs/robustness.md` then names a rare violation instead of the usual violation.
+const OTHER_FAILURES: usize = 10;
+
+/// Asserts that a seed shows the violation of `guard` while the guard is off, and that this seed passes while the guard is on.
+fn assert_is_needed(guard: Mutation, flags: &[&str], mut seeds: Range<u64>) {
+    let name = format!("{guard:?}");
+    let wanted = violations(guard);
+    let mut others = Vec::new();
+    loop {
+        let range = format!("{seeds:?}");
+        let search = ["--seeds", &range, "--first", "--mutation", &name];
+        let (passed, said) = simulate(&[flags, &search[..]].concat());
+        let failures = failures(&said);
+        assert!(
+            !passed && !failures.is_empty() && others.len() < OTHER_FAILURES,
+            "no seed shows one of {wanted:?} without {name}: {said}; earlier failures: {others:#?}"
+        );
+        for (seed, report) in failures {
+            if wanted.iter().any(|&words| report.contains(words)) {
+                eprintln!("{name}: {report}");
+                let number = seed.to_string();
+                let (passed, said) = simulate(&[flags, &["--seed", number.as_str()][..]].concat());
+                assert!(passed, "the seed also fails with {name}: {said}");
+                return;
+            }
+            seeds.start = seeds.start.max(seed + 1);
+            others.push(report);
+        }
+    }
+}
+
 #[test]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run simulations` runs it"]
 fn a_fault_in_the_code_is_found_within_a_thousand_seeds() {
-    for mutation in Mutation::ALL {
-        let first = first_seen(mutation);
-        let (seeds, mutation) = (format!("{first}..1000"), format!("{mutation:?}"));
-        let arguments = ["--seeds", &seeds, "--first", "--mutation", &mutation];
-        let (passed, said) = simulate(&arguments);
-        assert!(!passed, "no simulation fails without {mutation}");
-        eprintln!("{mutation}: {said}");
+    for guard in Mutation::ALL {
+        assert_is_needed(guard, &[], first_seen(guard)..1000);
     }
 }
 
@@ -99,18 +171,9 @@ fn a_hostile_owner_fails_in_five_hundred_seeds() {
 }
 
 #[test]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run simulations` runs it"]
 fn without_a_guard_a_hostile_owner_succeeds_within_five_hundred_seeds() {
-    for mutation in Mutation::OF_TRUST.map(|it| format!("{it:?}")) {
-        let (passed, said) = simulate(&[
-            "--hostile",
-            "--seeds",
-            "0..500",
-            "--first",
-            "--mutation",
-            &mutation,
-        ]);
-        assert!(!passed, "no simulation fails without {mutation}");
-        eprintln!("{mutation}: {said}");
+    for guard in Mutation::OF_TRUST {
+        assert_is_needed(guard, &["--hostile"], 0..500);
     }
 }
