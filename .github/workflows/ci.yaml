@@ -53,6 +53,13 @@ jobs:
           key: ${{ runner.os }}-${{ hashFiles('rust-toolchain.toml') }}-${{ hashFiles('Cargo.lock', 'e2e/testbed/**') }}
           restore-keys: ${{ runner.os }}-${{ hashFiles('rust-toolchain.toml') }}-
 
+      # Ubuntu 24.04 has no package postgresql-15, from which the stories build the image of PostgreSQL.
+      - name: Add the packages of PostgreSQL
+        run: |
+          sudo apt-get update -qq
+          sudo apt-get install -qq postgresql-common
+          sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
+
       # As root, for the real kubelets.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${{ github.event_name == 'schedule' && 'nightly' || '' }}
 

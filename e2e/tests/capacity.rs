@@ -18,7 +18,7 @@ const SURVIVABLE: &str = "{.status.conditions[?(@.type=='Survivable')].message}"
 const EXCLUDED: &str = "{.status.excluded[*].message}";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run planner` runs it"]
 async fn a_workload_goes_where_nodes_have_room_for_its_pods() -> Result<()> {
     let plans = [
         MemberPlan::new("lubeck").owner(OWNER),

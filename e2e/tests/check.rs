@@ -11,7 +11,7 @@ const CLASS: &str = "{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadat
 const MAJORITY: &str = "Warning owner: 'amber' holds 2 of 3 votes";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run stories` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn each_fault_of_an_installation_is_named_with_a_remedy() -> Result<()> {
     let plans = [
         MemberPlan::new("lubeck").owner("amber"),

@@ -15,7 +15,7 @@ const WEB: Workload = Workload {
 };
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run stories` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn an_api_server_that_hangs_is_shown_and_moves_nothing() -> Result<()> {
     let mut fleet = Fleet::of_one_owner("control-plane", "amber", MEMBERS, "shop").await?;
     let web = yaml::workload("web", "shop", "{}", &[&yaml::deployment("web", 6)]);

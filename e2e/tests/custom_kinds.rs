@@ -32,7 +32,7 @@ fn database(instances: u32) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run stories` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn a_custom_kind_is_divided_judged_and_stopped_as_its_definition_and_its_author_say()
 -> Result<()> {
     let plans = MEMBERS.map(|name| {

@@ -26,7 +26,7 @@ const EACH: Workload = of_amber("each");
 const HERE: Workload = of_amber("here");
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run stories` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn what_runs_in_a_drained_member_is_ready_elsewhere_before_it_leaves() -> Result<()> {
     let fleet = Fleet::of_one_owner("drain", "amber", MEMBERS, "shop").await?;
     for (name, replicas, placement) in [

@@ -19,7 +19,7 @@ const WEB: Workload = Workload {
 };
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn clusters_on_three_continents_are_one_federation() -> Result<()> {
     let members = ["lubeck", "sydney", "valparaiso"];
     let plans = members.map(|name| MemberPlan::new(name).owner(WEB.owner));

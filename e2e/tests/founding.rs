@@ -19,7 +19,7 @@ const WEB: Workload = Workload {
 };
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn a_lost_volume_founds_nothing_until_its_owner_says_so() -> Result<()> {
     let plans = [MemberPlan::new(MEMBER).owner(WEB.owner)];
     let mut fleet = Fleet::federated("founding", plans).await?;
@@ -76,7 +76,7 @@ async fn a_lost_volume_founds_nothing_until_its_owner_says_so() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn an_older_copy_of_the_only_volume_goes_on_when_its_owner_says_so() -> Result<()> {
     let plans = [MemberPlan::new(MEMBER).owner(WEB.owner)];
     let mut fleet = Fleet::federated("older", plans).await?;

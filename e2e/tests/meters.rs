@@ -28,7 +28,7 @@ const REJECTED: &str = r#"hanse_commands_total{outcome="rejected"}"#;
 const LONG_NAME: &str = "a-workload-with-a-name-that-fills-a-dns-label-to-its-last-place.and-another-label-of-the-same-length-that-makes-it-longer-still";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn metrics_probes_and_conditions_follow_the_state_of_the_federation() -> Result<()> {
     let plans = [
         MemberPlan::new("lubeck").owner("amber"),

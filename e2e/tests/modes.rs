@@ -23,7 +23,7 @@ const COLLECTOR: Workload = Workload {
 };
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run planner` runs it"]
 async fn each_mode_is_placed_by_its_rule_and_one_of_two_simultaneous_edits_is_kept() -> Result<()> {
     let plans = [
         MemberPlan::new("lubeck")

@@ -21,7 +21,7 @@ const WEB: Workload = Workload {
 };
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run stories` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn a_member_with_two_operators_misses_neither() -> Result<()> {
     let mut plans = MEMBERS.map(|name| MemberPlan::new(name).owner("amber"));
     plans[0].operator_flags = shared();

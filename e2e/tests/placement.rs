@@ -20,7 +20,7 @@ const SURVIVABLE: &str = "{.status.conditions[?(@.type=='Survivable')].message}"
 const READY: &str = "{.status.conditions[?(@.type=='Ready')].message}";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run planner` runs it"]
 async fn a_workload_runs_where_labels_taints_and_law_allow_and_nowhere_else() -> Result<()> {
     let plans = [
         MemberPlan::new("lubeck").owner(OWNER).jurisdiction("DE-SH"),

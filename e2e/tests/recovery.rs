@@ -33,7 +33,7 @@ const DATABASE: Workload = Workload {
 };
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run stories` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn those_who_are_left_go_on_when_most_voters_are_gone_for_good() -> Result<()> {
     let members = [HEIR, "bergen", RETURNS, FOLLOWER];
     let mut plans = members.map(|name| MemberPlan::new(name).owner(WEB.owner));

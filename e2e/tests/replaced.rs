@@ -20,7 +20,7 @@ const WEB: Workload = Workload {
 };
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn a_copied_member_starts_in_another_cluster_only_if_its_owner_says_so() -> Result<()> {
     let owners = [(STAYS, "amber"), (LOST, WEB.owner), (SPARE, WEB.owner)];
     let mut plans = owners.map(|(name, owner)| MemberPlan::new(name).owner(owner));

@@ -23,7 +23,7 @@ const LOST: [&str; 3] = ["lubeck", "visby", "rostock"];
 const LEFT: [&str; 4] = [HOME, "riga", "danzig", "oslo"];
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run planner` runs it"]
 async fn the_loss_of_a_provider_with_three_of_seven_voters_is_survived() -> Result<()> {
     let plans = [
         MemberPlan::new(LOST[0]).located("baltic", "west"),

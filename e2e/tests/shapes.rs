@@ -92,7 +92,7 @@ spec:
 ";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run stories` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn usual_charts_live_and_move_as_in_one_cluster() -> Result<()> {
     let plans = MEMBERS.map(|name| {
         MemberPlan::new(name)

@@ -16,7 +16,7 @@ const LEDGER: Workload = Workload {
 const HOST: &str = "riga";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run stories` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn a_member_that_has_the_objects_ready_takes_over_with_them() -> Result<()> {
     let mut fleet = Fleet::of_one_owner("standby", LEDGER.owner, MEMBERS, "billing").await?;
     let placement = format!(
@@ -70,6 +70,11 @@ async fn await_standby(fleet: &Fleet, witness: &str, host: &str) -> Result<Strin
         ensure!(
             hosts == Some(host) && status.ready == 1 && standby.state == PlacementState::Ready,
             "it runs in {hosts:?}, and {standby:?}"
+        );
+        let mut placements = status.placements.iter();
+        ensure!(
+            placements.any(|share| share.member == host && share.state == PlacementState::Ready),
+            "{host} has not applied all objects"
         );
         Ok(standby.member.clone())
     });

@@ -43,7 +43,7 @@ async fn web_is_ready(client: Client) -> Result<()> {
 
 /// One fleet for all steps, because most of the time is the start of a fleet.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn two_clusters_run_pods_and_keep_their_data_when_they_are_killed_and_restarted() -> Result<()>
 {
     let plans = [MemberPlan::new("lubeck"), MemberPlan::new("bergen")];

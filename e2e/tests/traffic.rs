@@ -31,7 +31,7 @@ spec:
 ";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run stories` runs it"]
+#[ignore = "`.ci/run rare` runs it"]
 async fn a_name_follows_its_workload_and_outlives_its_owners_cluster() -> Result<()> {
     let mut plans = MEMBERS.map(MemberPlan::new);
     let home = NameServer::add_to(&mut plans[0], "apps.example.com").await?;

@@ -12,7 +12,7 @@ const WEB: Workload = Workload {
 };
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run planner` runs it"]
 async fn what_a_member_does_not_keep_ready_runs_elsewhere_and_what_is_ready_stays() -> Result<()> {
     let mut fleet = Fleet::of_one_owner("unready", "amber", MEMBERS, "shop").await?;
     let web = yaml::workload("web", "shop", "{}", &[&yaml::deployment("web", 6)]);
