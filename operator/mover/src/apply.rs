@@ -1,70 +1,227 @@
 //! The transitions of the volumes from one copy to the next. A crash at any point leaves a state from which `resume` goes on.
 
-use std::path::Path;
+use std::{path::Path, time::SystemTime};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail};
 
 use crate::{
-    problem::{self, Cause},
+    gaps::Gaps,
+    identity::{Content, Identity, Position, name_hash},
+    overwrite::{self, Offer},
+    problem,
     restore::restore,
-    state::Received,
+    state::{Arriving, Received, State},
     store::Store,
-    tree,
+    tree, volume,
 };
 
-/// Validates and restores a copy. After a failed restore, the volumes return to the last good copy.
-pub(crate) fn apply(store: &mut Store, volumes: &Path, copy: Received) -> Result<()> {
-    let before = store.state();
-    ensure!(
-        before.dataset.is_none_or(|own| own == copy.dataset),
-        Cause::OtherDataset
-    );
+/// A transferred copy, with the primary's word about it.
+pub(crate) struct Delivery {
+    pub copy: Received,
+    /// `None` from a primary of a release without markers.
+    pub position: Option<Position>,
+    pub gaps: Gaps,
+    /// The owner's unused order to give up the files of this follower.
+    pub discard: Option<u64>,
+}
+
+/// Validates and restores a copy, and returns the files that it lacks. After a failed restore, the volumes return to the last good copy.
+pub(crate) fn apply(store: &mut Store, volumes: &Path, delivery: Delivery) -> Result<Gaps> {
+    let Delivery { copy, discard, .. } = delivery;
+    let has_history = delivery.position.is_some();
+    let position = delivery
+        .position
+        .unwrap_or_else(|| Position::start(copy.dataset));
+    if discard.is_none() {
+        let offer = Offer {
+            position: &position,
+            has_history,
+        };
+        overwrite::check(volumes, offer)?;
+    }
+    let base = held(&store.state(), volumes).filter(|_| discard.is_none());
     let repository = store.indexed()?;
-    // A former primary has no copy to return to, so damage must show before the first write.
-    tree::validate(&repository, copy.snapshot, volumes, before.ahead)?;
+    // Without a copy to return to, damage must show before the first write.
+    let is_irreversible = base.is_none() && has_files(volumes)?;
+    let outline = tree::validate(&repository, copy.snapshot, volumes, is_irreversible)?;
+    for volume in volume::list(volumes)? {
+        if outline.volumes.get(&volume.name) == Some(&0) && !volume.is_empty()? {
+            bail!(
+                "claim '{}' is empty in the primary, so this follower keeps its files; \
+                 start them with `kubectl hanse promote`, or put any file into that claim",
+                volume.name.display()
+            );
+        }
+    }
+    let arriving = Arriving {
+        identity: Identity {
+            position,
+            content: Content::Equal(outline.newest),
+            volumes: outline.volumes.keys().map(|name| name_hash(name)).collect(),
+        },
+        gaps: delivery.gaps,
+    };
+    let base = base.map(|good| good.snapshot);
     store.update(|state| {
         state.dataset = Some(copy.dataset);
+        state.good = state
+            .good
+            .filter(|_| base.is_some() || state.pending.is_some());
         state.pending = Some(copy);
+        state.arriving = Some(arriving.clone());
     })?;
-    let base = before
-        .good
-        .filter(|_| before.pending.is_none())
-        .map(|good| good.snapshot);
-    let restored = restore(&repository, copy.snapshot, base, volumes);
+    volume::mark_all(volumes, &arriving.identity.with(Content::Partial))?;
+    store.update(|state| state.discarded = discard.or(state.discarded))?;
+    let restored = restore(&repository, copy.snapshot, base, volumes, &arriving.gaps);
     drop(repository);
-    conclude(store, volumes, copy, restored)
+    conclude(store, volumes, (copy, arriving), restored)
 }
 
-/// Finishes an interrupted restore, or else returns to the last good copy.
+/// The last good copy, if the volumes hold it.
+pub(crate) fn held(state: &State, volumes: &Path) -> Option<Received> {
+    let identity = state.identity.as_ref()?;
+    let volumes = volume::list(volumes).ok()?;
+    let is_held = volumes
+        .iter()
+        .filter(|volume| identity.includes(&volume.name))
+        .all(|volume| volume.marker.as_ref() == Some(identity));
+    state.good.filter(|_| is_held && state.pending.is_none())
+}
+
+fn has_files(volumes: &Path) -> Result<bool> {
+    for volume in volume::list(volumes)? {
+        if !volume.is_empty()? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Finishes an interrupted restore, or else returns to the last good copy. Fills a replaced volume from the store.
 pub(crate) fn resume(store: &mut Store, volumes: &Path) -> Result<()> {
-    let Some(copy) = store.state().pending else {
+    migrate(store, volumes)?;
+    let state = store.state();
+    let Some((copy, arriving)) = state.pending.zip(state.arriving) else {
+        return refill(store, volumes);
+    };
+    overwrite::check(volumes, offer_of(&arriving.identity))?;
+    let restored = restore_fully(store, volumes, copy, &arriving.identity, &arriving.gaps);
+    conclude(store, volumes, (copy, arriving), restored).map(drop)
+}
+
+/// Restores the last good copy into volumes that are empty or older.
+pub(crate) fn refill(store: &mut Store, volumes: &Path) -> Result<()> {
+    let state = store.state();
+    if state.pending.is_some() || held(&state, volumes).is_some() {
+        return Ok(());
+    }
+    let Some((good, identity)) = state.good.zip(state.identity) else {
         return Ok(());
     };
-    let restored = restore_fully(store, volumes, copy);
-    conclude(store, volumes, copy, restored)
+    overwrite::check(volumes, offer_of(&identity))?;
+    // The store lacks the versions that the volumes kept in place of busy files.
+    store.update(|state| state.whole_as_of = None)?;
+    let restored = restore_fully(store, volumes, good, &identity, &state.gaps);
+    let identity = restored
+        .inspect_err(|_| _ = store.update(|state| state.good = None))
+        .and_then(|_| close(volumes, &identity))?;
+    store.update(|state| state.identity = Some(identity))
 }
 
-fn conclude(store: &mut Store, volumes: &Path, copy: Received, restored: Result<()>) -> Result<()> {
-    if restored.is_ok() {
-        return store.update(|state| {
-            state.good = Some(copy);
-            state.pending = None;
-            state.ahead = false;
-            state.repaired = false;
-        });
+fn offer_of(identity: &Identity) -> Offer<'_> {
+    Offer {
+        position: &identity.position,
+        has_history: !identity.position.branches.is_empty(),
     }
-    if let Some(good) = store.state().good {
-        match restore_fully(store, volumes, good) {
-            Ok(()) => store.update(|state| state.pending = None)?,
-            Err(error) => tracing::error!(
-                error = problem::message(&error),
-                "cannot return to the last good copy"
-            ),
+}
+
+/// Marks the volumes of a store that a release without markers wrote last. A follower's empty volume stays unmarked, and is filled again.
+pub(crate) fn migrate(store: &mut Store, volumes: &Path) -> Result<()> {
+    let state = store.state();
+    let has_no_markers = state.identity.is_none() && state.arriving.is_none();
+    let Some(dataset) = state.dataset.filter(|_| has_no_markers) else {
+        return Ok(());
+    };
+    let found = volume::list(volumes)?;
+    let identity = Identity {
+        position: Position::start(dataset),
+        content: if state.ahead {
+            Content::Ahead
+        } else {
+            Content::Equal(SystemTime::now())
+        },
+        volumes: found.iter().map(|volume| name_hash(&volume.name)).collect(),
+    };
+    for volume in &found {
+        if state.ahead || !volume.is_empty()? {
+            volume.mark(&identity)?;
         }
+    }
+    store.update(|state| {
+        state.arriving = state.pending.map(|_| Arriving {
+            identity: identity.with(Content::Equal(SystemTime::now())),
+            gaps: Gaps::default(),
+        });
+        state.identity = Some(identity);
+    })
+}
+
+fn conclude(
+    store: &mut Store,
+    volumes: &Path,
+    (copy, arriving): (Received, Arriving),
+    restored: Result<Gaps>,
+) -> Result<Gaps> {
+    if restored.is_ok() {
+        let identity = close(volumes, &arriving.identity)?;
+        store.update(|state| {
+            state.whole_as_of = state.as_of();
+            state.good = Some(copy);
+            state.identity = Some(identity);
+            state.gaps = arriving.gaps;
+            (state.pending, state.arriving) = (None, None);
+            (state.ahead, state.repaired) = (false, false);
+        })?;
+    } else if let Err(error) = roll_back(store, volumes) {
+        tracing::error!(
+            error = problem::message(&error),
+            "cannot return to the last good copy"
+        );
     }
     restored
 }
 
-fn restore_fully(store: &Store, volumes: &Path, copy: Received) -> Result<()> {
-    problem::contain(|| restore(&store.indexed()?, copy.snapshot, None, volumes))
+fn roll_back(store: &mut Store, volumes: &Path) -> Result<()> {
+    let state = store.state();
+    let Some((good, identity)) = state.good.zip(state.identity) else {
+        return Ok(());
+    };
+    restore_fully(store, volumes, good, &identity, &state.gaps)?;
+    let identity = close(volumes, &identity)?;
+    store.update(|state| {
+        state.identity = Some(identity);
+        (state.pending, state.arriving) = (None, None);
+    })
+}
+
+/// Marks the volumes as equal to a restored copy. An entry whose mtime cannot be set has the time of the restore.
+fn close(volumes: &Path, identity: &Identity) -> Result<Identity> {
+    let newest = match identity.content {
+        Content::Equal(newest) => newest.max(SystemTime::now()),
+        Content::Ahead | Content::Partial => SystemTime::now(),
+    };
+    let closed = identity.with(Content::Equal(newest));
+    volume::mark_all(volumes, &closed)?;
+    Ok(closed)
+}
+
+fn restore_fully(
+    store: &Store,
+    volumes: &Path,
+    copy: Received,
+    identity: &Identity,
+    gaps: &Gaps,
+) -> Result<Gaps> {
+    volume::mark_all(volumes, &identity.with(Content::Partial))?;
+    problem::contain(|| restore(&store.indexed()?, copy.snapshot, None, volumes, gaps))
 }

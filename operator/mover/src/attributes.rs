@@ -1,7 +1,7 @@
-//! Restores the owner, mode and mtime of an entry.
+//! Restores the owner, mode, mtime and extended attributes of an entry.
 
 use std::{
-    fs::{self, Metadata, Permissions},
+    fs::{self, File, Metadata, Permissions},
     io,
     os::unix::fs::{MetadataExt, PermissionsExt, lchown},
     path::Path,
@@ -11,12 +11,13 @@ use jiff::Timestamp;
 use rustic_core::repofile::Node;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
 
-use crate::mode;
+use crate::{mode, xattrs};
 
 /// The bits that `chmod` sets.
 const MODE_BITS: u32 = 0o7777;
 /// Setuid and setgid.
 const SET_ID: u32 = 0o6000;
+const OWNER_READS_AND_WRITES: u32 = 0o600;
 const NANOSECONDS_PER_SECOND: i128 = 1_000_000_000;
 
 /// Sets the attributes that differ. It never follows a symlink.
@@ -53,6 +54,15 @@ pub(crate) fn apply(path: &Path, node: &Node) -> io::Result<()> {
         Some(mtime) => unless_foreign(set_mtime(path, mtime)),
         None => Ok(()),
     }
+}
+
+/// Sets the extended attributes of a file or directory. It comes before [`apply`], because an ACL changes the mode.
+pub(crate) fn apply_extended(path: &Path, node: &Node) -> io::Result<()> {
+    if !(node.is_file() || node.is_dir()) {
+        return Ok(());
+    }
+    unlock(path, &fs::symlink_metadata(path)?, OWNER_READS_AND_WRITES);
+    xattrs::restore(&File::open(path)?, node)
 }
 
 pub(crate) fn has_mtime(found: &Metadata, node: &Node) -> bool {

@@ -11,14 +11,11 @@ use anyhow::Result;
 use rustic_core::{DataId, repofile::Node};
 use rustix::fs::{Mode, OFlags};
 
-use crate::{
-    attributes,
-    local::id_of,
-    store::{CHUNK_BYTES, Indexed},
-    tree,
-};
+use crate::{attributes, local::id_of, store::Indexed, tree};
 
-static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
+/// The unit in which file systems keep holes.
+const BLOCK_BYTES: usize = 4 << 10;
+static ZEROS: [u8; BLOCK_BYTES] = [0; BLOCK_BYTES];
 
 /// Opens or creates a file, never through a symlink. A new file is private until it has its attributes.
 pub(crate) fn open(path: &Path) -> io::Result<File> {
@@ -61,16 +58,45 @@ pub(crate) fn write(
         };
         if !is_present {
             let data = tree::read_chunk(repository, chunk)?;
-            // Zeros beyond the old end stay a hole.
-            if offset < old_size || ZEROS.get(..data.len()) != Some(&data[..]) {
-                file.write_all_at(&data, offset)?;
-            }
+            write_sparse(file, &data, offset, old_size)?;
         }
         offset += length as u64;
         known_offset +=
             known_chunk.map_or(Ok(0), |chunk| tree::chunk_length(repository, chunk))? as u64;
     }
     Ok(())
+}
+
+/// Writes `data` at `offset`, with a hole for each run of zero blocks. The file has only a hole beyond `old_size`.
+fn write_sparse(file: &File, data: &[u8], offset: u64, old_size: u64) -> io::Result<()> {
+    let zero_blocks: Vec<_> = data
+        .chunks(BLOCK_BYTES)
+        .map(|block| block == &ZEROS[..block.len()])
+        .collect();
+    let mut start = 0;
+    for run in zero_blocks.chunk_by(|one, next| one == next) {
+        let end = (start + run.len() * BLOCK_BYTES).min(data.len());
+        let (bytes, at) = (&data[start..end], offset + start as u64);
+        let is_hole = run[0] && (at >= old_size || punch_hole(file, at, bytes.len() as u64));
+        if !is_hole {
+            file.write_all_at(bytes, at)?;
+        }
+        start = end;
+    }
+    Ok(())
+}
+
+/// Returns whether the file system made the hole.
+#[cfg(target_os = "linux")]
+fn punch_hole(file: &File, offset: u64, length: u64) -> bool {
+    use rustix::fs::FallocateFlags;
+    let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+    rustix::fs::fallocate(file, flags, offset, length).is_ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn punch_hole(_file: &File, _offset: u64, _length: u64) -> bool {
+    false
 }
 
 fn has_chunk(file: &File, offset: u64, length: usize, chunk: &DataId) -> io::Result<bool> {

@@ -5,7 +5,10 @@ use std::time::SystemTime;
 use anyhow::Result;
 
 use crate::{
-    Paths, apply,
+    Paths,
+    apply::{self, Delivery},
+    gaps::Gaps,
+    overwrite,
     problem::{self, Cause, contain},
     state::Received,
     store::Store,
@@ -13,20 +16,28 @@ use crate::{
     upkeep,
 };
 
-/// A follower's volumes and store. Its errors carry a [`Cause`].
+/// A follower's volumes and store. Most of its errors carry a [`Cause`].
 pub struct Follower {
     paths: Paths,
     source: String,
     store: Store,
+    /// The last transfer, until it is restored.
+    delivered: Option<Delivery>,
+    /// Whether this process has searched the volumes for the writes of an application.
+    has_inspected: bool,
 }
 
 impl Follower {
     /// Opens the store. `source` is the primary's `HOST:PORT`.
     pub fn open(paths: Paths, source: &str) -> Result<Self> {
+        let mut store = Store::open(&paths.store)?;
+        apply::migrate(&mut store, &paths.volumes)?;
         Ok(Self {
-            store: Store::open(&paths.store)?,
+            store,
             paths,
             source: source.to_owned(),
+            delivered: None,
+            has_inspected: false,
         })
     }
 
@@ -37,28 +48,57 @@ impl Follower {
         outcome
     }
 
-    /// Fetches a complete copy into the store. The volumes stay as they are.
+    /// Fetches a complete copy into the store. Volumes that hold the last good copy stay as they are.
     pub fn transfer(&mut self) -> Result<Received> {
-        contain(|| transfer(&self.store, &self.source, &self.paths.secret_file))
+        self.fetch(false)
     }
 
-    /// Validates a copy and makes the volumes equal to it. After a failure, the volumes return to the last good copy.
+    /// `is_last` asks for the last copy of a handover, which lacks no file.
+    pub(crate) fn fetch(&mut self, is_last: bool) -> Result<Received> {
+        self.inspect()?;
+        // The check of the primary's offer names the volume that this fails for.
+        _ = apply::refill(&mut self.store, &self.paths.volumes);
+        let delivery = contain(|| transfer(&self.store, &self.source, &self.paths, is_last))?;
+        Ok(self.delivered.insert(delivery).copy)
+    }
+
+    fn inspect(&mut self) -> Result<()> {
+        if !self.has_inspected && self.store.state().pending.is_none() {
+            overwrite::mark_used_volumes(&self.paths.volumes)?;
+        }
+        self.has_inspected = true;
+        Ok(())
+    }
+
+    /// Validates a copy and makes the volumes equal to it. After a failure, the volumes return to the last good
+    /// copy. A copy that lacks single files is restored, and the error names the first.
     pub fn restore(&mut self, copy: Received) -> Result<()> {
-        contain(|| apply::apply(&mut self.store, &self.paths.volumes, copy))
+        let delivery = self.delivered.take_if(|delivery| delivery.copy == copy);
+        let delivery = delivery.unwrap_or_else(|| Delivery {
+            copy,
+            position: None,
+            gaps: Gaps::default(),
+            discard: None,
+        });
+        let gaps = contain(|| apply::apply(&mut self.store, &self.paths.volumes, delivery))?;
+        if gaps.is_empty() {
+            Ok(())
+        } else {
+            Err(gaps.into())
+        }
     }
 
-    /// The moment at which the restored copy was requested, if the volumes hold a complete copy.
+    /// The moment before which the volumes have all writes, if they hold a copy.
     #[must_use]
     pub fn as_of(&self) -> Option<SystemTime> {
         let state = self.store.state();
-        state
-            .good
-            .filter(|_| state.pending.is_none())
-            .map(|copy| copy.as_of)
+        apply::held(&state, &self.paths.volumes)?;
+        state.as_of()
     }
 
     /// Finishes a restore that an earlier process began.
     pub(crate) fn resume(&mut self) -> Result<()> {
+        self.inspect()?;
         apply::resume(&mut self.store, &self.paths.volumes)
     }
 
@@ -66,8 +106,10 @@ impl Follower {
     pub(crate) fn tidy(&mut self, outcome: &Result<()>) {
         let store = &mut self.store;
         let tidied = contain(|| match outcome {
-            Ok(()) => upkeep::after_success(store),
-            Err(error) => upkeep::after_failure(store, problem::cause(error)),
+            Err(error) if !error.is::<Gaps>() => {
+                upkeep::after_failure(store, problem::cause(error))
+            }
+            Ok(()) | Err(_) => upkeep::after_success(store),
         });
         let Err(error) = tidied else { return };
         tracing::warn!(error = problem::message(&error), "cannot tidy the store");

@@ -3,6 +3,9 @@
 //! A follower dials the primary, and both prove that they know the secret. The primary then backs its volumes up into the
 //! follower's restic repository. The follower validates the complete copy and restores it into its own volumes.
 //!
+//! Each volume carries a marker with its position in the history of the data. A primary serves only the volumes that it left, and a
+//! follower overwrites only volumes whose position the copy continues.
+//!
 //! `restic --repo STORE/repository restore latest` reads a follower's store with the password `hanse`.
 
 #![allow(
@@ -18,26 +21,35 @@ mod backend;
 mod content;
 mod disk;
 mod follower;
+mod gaps;
 mod handshake;
+mod identity;
 mod link;
 mod local;
 mod mode;
 mod net;
+mod orders;
+mod overwrite;
 mod primary;
 mod problem;
 mod protocol;
+mod reader;
 mod remote;
 mod restore;
 mod scan;
 mod schedule;
+mod source;
 mod state;
 mod status;
 mod store;
+mod survey;
 #[cfg(test)]
 mod tests;
 mod transfer;
 mod tree;
 mod upkeep;
+mod volume;
+mod xattrs;
 
 use std::{
     net::TcpListener,
@@ -48,7 +60,7 @@ use std::{
 use anyhow::{Context, Result};
 use parking_lot::Mutex;
 
-use crate::status::Status;
+use crate::status::{Age, Status};
 pub use crate::{
     arguments::{Arguments, Paths, Role},
     follower::Follower,
@@ -67,6 +79,20 @@ pub fn run(arguments: Arguments) -> Result<()> {
     run_with(arguments, listener)
 }
 
+/// Blocks until a primary serves the very volumes that are mounted here. It runs before the application's containers, so that the
+/// application never starts on a replaced volume.
+pub fn await_volumes(paths: &Paths) {
+    let mut logged = String::new();
+    while let Err(error) = source::check_served(paths) {
+        let problem = problem::message(&error);
+        if problem != logged {
+            tracing::warn!(problem, "the application waits");
+            logged = problem;
+        }
+        thread::sleep(schedule::CHECK_EVERY);
+    }
+}
+
 fn run_with(arguments: Arguments, status_listener: TcpListener) -> Result<()> {
     let status = Arc::new(Mutex::new(Status::default()));
     match arguments.role {
@@ -76,17 +102,16 @@ fn run_with(arguments: Arguments, status_listener: TcpListener) -> Result<()> {
             let (trigger, requests) = mpsc::sync_channel(1);
             *status.lock() = Status {
                 ready: true,
-                as_of: follower.as_of(),
-                problem: None,
+                age: follower.as_of().map(Age::since),
                 trigger: Some(trigger),
+                ..Status::default()
             };
             status::start(status_listener, status.clone())?;
             schedule::follow(follower, arguments.interval, &requests, &status)
         }
         Role::Primary => {
             status::start(status_listener, status.clone())?;
-            Primary::start(arguments.paths, arguments.listen)?;
-            status.lock().ready = true;
+            schedule::serve(&arguments.paths, arguments.listen, &status)
         }
         Role::Idle => {
             status.lock().ready = true;

@@ -32,8 +32,8 @@ impl fmt::Display for Cause {
             Self::NoSecret => "the secret is missing or empty; check the Secret of the mover",
             Self::WrongSecret => "the primary has another secret; give both clusters the same secret",
             Self::OtherDataset => {
-                "the primary has another dataset, so this follower keeps its data; \
-                 promote the cluster with the right data, or delete this follower's claims to discard its data"
+                "the primary's data does not continue this follower's, so the follower keeps its files; \
+                 `kubectl hanse promote` starts them, and `kubectl hanse resync` discards them"
             }
             Self::Interrupted => "the transfer was interrupted and is retried; check the network if this lasts",
             Self::PrimaryFailed => "the primary could not make the copy; remove the cause there",

@@ -4,11 +4,16 @@
 use rustic_core::{FileType, Id, repofile::MasterKey};
 use serde::{Deserialize, Serialize};
 
+use crate::identity::Position;
+
 /// A message of the primary.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Call {
     Offer {
         dataset: Id,
+        /// A release without markers sends none.
+        #[serde(default)]
+        position: Option<Position>,
     },
     /// Answered with a JSON list of ids and sizes as the body.
     List {
@@ -25,9 +30,11 @@ pub(crate) enum Call {
         kind: FileType,
         id: Id,
     },
-    /// The snapshot contains every file.
+    /// The snapshot contains every file, except the gaps that the body names in JSON.
     Complete {
         snapshot: Id,
+        #[serde(default)]
+        position: Option<Position>,
     },
     Failed {
         reason: String,
@@ -46,6 +53,12 @@ pub(crate) struct Request {
     /// The master key of the follower's repository.
     pub key: MasterKey,
     pub parent: Option<Id>,
+    /// Whether this is the last copy of a handover, which must have no gap.
+    #[serde(default)]
+    pub is_last: bool,
+    /// Whether the follower keeps its own version of a file that the copy lacks. A release without markers would delete it.
+    #[serde(default)]
+    pub keeps_gaps: bool,
 }
 
 /// The follower's answer to a call of its repository.

@@ -3,10 +3,15 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::{self, DirBuilder, Metadata},
+    ffi::OsStr,
+    fs::{self, DirBuilder, File, Metadata},
     io,
-    os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, symlink},
+    os::{
+        fd::AsRawFd,
+        unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, symlink},
+    },
     path::{Path, PathBuf},
+    rc::Rc,
 };
 
 use anyhow::{Context, Result};
@@ -14,82 +19,125 @@ use rustic_core::{
     DataId, Id,
     repofile::{Node, NodeType},
 };
+use rustix::io::Errno;
 
 use crate::{
     attributes, content, disk,
+    gaps::Gaps,
     problem::{self, Cause},
     store::Indexed,
-    tree::{self, Entries},
+    survey::Inode,
+    tree,
 };
 
 /// The permissions of the owner that changing a directory and changing a file need.
 const DIRECTORY_ACCESS: u32 = 0o700;
 const FILE_ACCESS: u32 = 0o600;
 
-/// A device and an inode number.
-type Inode = (u64, u64);
+/// Leaves room for a name within the 4,096 bytes that a path may have.
+const MAX_PATH_BYTES: usize = 3 << 10;
 
 /// Restores and syncs a snapshot. `base` is a snapshot that the volumes equal now; without it, every file is read and compared.
+/// The entries in `gaps` stay as they are. Returns these gaps, with the entries that this file system does not take.
 pub(crate) fn restore(
     repository: &Indexed,
     snapshot: Id,
     base: Option<Id>,
     volumes: &Path,
-) -> Result<()> {
+    gaps: &Gaps,
+) -> Result<Gaps> {
     let pass = |base, only_shrink| {
-        problem::contain(|| each_volume(repository, snapshot, base, volumes, only_shrink))
+        let mut walk = Walk {
+            repository,
+            only_shrink,
+            gaps: gaps.clone(),
+            links: BTreeMap::new(),
+            kept: BTreeSet::new(),
+        };
+        problem::contain(|| walk.each_volume(snapshot, base, volumes))
+            .map(|()| walk.gaps)
             .map_err(|error| problem::classify(error, Cause::VolumeFull, Cause::VolumeFailed))
     };
     match pass(base, false) {
         // The room may be taken by files that the walk would have removed later.
         Err(error) if problem::cause(&error) == Some(Cause::VolumeFull) => {
-            pass(None, true).and_then(|()| pass(None, false))
+            pass(None, true).and_then(|_| pass(None, false))
         }
         outcome => outcome,
     }
 }
 
-fn each_volume(
-    repository: &Indexed,
-    snapshot: Id,
-    base: Option<Id>,
-    volumes: &Path,
-    only_shrink: bool,
-) -> Result<()> {
-    let top = |snapshot| tree::entries(repository, tree::root(repository, snapshot)?, 0);
-    let base = base.and_then(|base| top(base).ok()).unwrap_or_default();
-    for (name, node) in top(snapshot)? {
-        tree::check_mount_point(volumes, &name, &node)?;
-        let path = volumes.join(&name);
-        let mut walk = Walk {
-            repository,
-            only_shrink,
-            links: BTreeMap::new(),
-            kept: BTreeSet::new(),
-        };
-        walk.directory(&path, &node, base.get(&name), 1)?;
-        // A mount point may belong to the storage driver.
-        _ = attributes::apply(&path, &node);
-        disk::sync_file_system(&path)?;
-    }
-    Ok(())
+/// An entry of a volume.
+#[derive(Clone)]
+struct Place {
+    /// Its path from the directory of the volumes, which may be too long for the kernel.
+    name: PathBuf,
+    /// A path that reaches it while `anchor` is open.
+    path: PathBuf,
+    anchor: Option<Rc<File>>,
 }
 
-/// The walk through one volume.
+impl Place {
+    fn join(&self, name: &OsStr) -> Self {
+        Self {
+            name: self.name.join(name),
+            path: self.path.join(name),
+            anchor: self.anchor.clone(),
+        }
+    }
+
+    /// This directory by a path that is short enough for its entries.
+    fn shortened(&self) -> io::Result<Self> {
+        if self.path.as_os_str().len() <= MAX_PATH_BYTES {
+            return Ok(self.clone());
+        }
+        let anchor = File::open(&self.path)?;
+        Ok(Self {
+            name: self.name.clone(),
+            path: format!("/proc/self/fd/{}/.", anchor.as_raw_fd()).into(),
+            anchor: Some(Rc::new(anchor)),
+        })
+    }
+}
+
+/// One pass through the volumes.
 struct Walk<'a> {
     repository: &'a Indexed,
     /// The walk frees room and writes nothing.
     only_shrink: bool,
-    /// The first path and the content of each inode of the primary that has several names.
-    links: BTreeMap<Inode, (PathBuf, Vec<DataId>)>,
+    gaps: Gaps,
+    /// The first place and the content of each inode of the primary that has several names.
+    links: BTreeMap<Inode, (Place, Vec<DataId>)>,
     /// The local inodes with several names that already serve a file of the copy.
     kept: BTreeSet<Inode>,
 }
 
 impl Walk<'_> {
+    fn each_volume(&mut self, snapshot: Id, base: Option<Id>, volumes: &Path) -> Result<()> {
+        let repository = self.repository;
+        let top = |snapshot| tree::entries(repository, tree::root(repository, snapshot)?, 0);
+        let base = base.and_then(|base| top(base).ok()).unwrap_or_default();
+        for (name, node) in top(snapshot)? {
+            tree::check_mount_point(volumes, &name, &node)?;
+            let place = Place {
+                path: volumes.join(&name),
+                name: name.clone().into(),
+                anchor: None,
+            };
+            self.links.clear();
+            self.kept.clear();
+            self.directory(&place, &node, base.get(&name), 1)?;
+            // A mount point may belong to the storage driver.
+            _ = attributes::apply_extended(&place.path, &node);
+            _ = attributes::apply(&place.path, &node);
+            disk::sync_file_system(&place.path)?;
+        }
+        Ok(())
+    }
+
     fn directory(
         &mut self,
-        path: &Path,
+        place: &Place,
         node: &Node,
         base: Option<&Node>,
         depth: usize,
@@ -101,23 +149,45 @@ impl Walk<'_> {
             .and_then(|base| tree::entries(self.repository, base.subtree?, depth).ok())
             .unwrap_or_default();
         let base = if is_unchanged { &wanted } else { &changed_base };
-        remove_extras(path, &wanted, depth).with_context(|| path.display().to_string())?;
+        let stays = |name: &OsStr| {
+            wanted.contains_key(name)
+                || tree::is_ignored(name, depth)
+                || self.gaps.keeps(&place.name.join(name))
+        };
+        remove_extras(&place.path, &stays).with_context(|| place.name.display().to_string())?;
+        let directory = place.shortened()?;
         for (name, node) in &wanted {
-            let (path, base) = (path.join(name), base.get(name));
-            let place = || path.display().to_string();
-            let exists = self.entry(&path, node, base).with_context(place)?;
+            let (place, base) = (directory.join(name), base.get(name));
+            let shown = || place.name.display().to_string();
+            let exists = match self.entry(&place, node, base) {
+                Err(error) if is_foreign_name(&error) => {
+                    self.gaps.add(&place.name, error);
+                    continue;
+                }
+                exists => exists.with_context(shown)?,
+            };
             if exists && node.is_dir() {
-                self.directory(&path, node, base, depth + 1)?;
+                self.directory(&place, node, base, depth + 1)?;
             }
             if !self.only_shrink {
-                attributes::apply(&path, node).with_context(place)?;
+                self.attributes(&place, node, base).with_context(shown)?;
             }
         }
         Ok(())
     }
 
+    fn attributes(&mut self, place: &Place, node: &Node, base: Option<&Node>) -> io::Result<()> {
+        let is_current = base == Some(node) && node.meta.extended_attributes.is_empty();
+        if !is_current && let Err(error) = attributes::apply_extended(&place.path, node) {
+            let cause = format!("its extended attributes cannot be set: {error}");
+            self.gaps.add(&place.name, cause);
+        }
+        attributes::apply(&place.path, node)
+    }
+
     /// Restores an entry without its attributes and children. Returns whether the entry exists afterwards.
-    fn entry(&mut self, path: &Path, node: &Node, base: Option<&Node>) -> Result<bool> {
+    fn entry(&mut self, place: &Place, node: &Node, base: Option<&Node>) -> Result<bool> {
+        let path = &place.path;
         let mut found = match fs::symlink_metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             found => Some(found?),
@@ -139,7 +209,7 @@ impl Walk<'_> {
             return Ok(found.is_some());
         }
         match node.node_type {
-            NodeType::File => self.file(path, node, base, found)?,
+            NodeType::File => self.file(place, node, base, found)?,
             _ if found.is_some() => {}
             NodeType::Dir => DirBuilder::new().mode(DIRECTORY_ACCESS).create(path)?,
             NodeType::Symlink { .. } => symlink(node.node_type.to_link(), path)?,
@@ -150,20 +220,20 @@ impl Walk<'_> {
 
     fn file(
         &mut self,
-        path: &Path,
+        place: &Place,
         node: &Node,
         base: Option<&Node>,
         mut found: Option<Metadata>,
     ) -> Result<()> {
-        let chunks = tree::chunks(node);
+        let (path, chunks) = (&place.path, tree::chunks(node));
         if node.meta.links > 1 {
             let source = (node.meta.device_id, node.meta.inode);
             let (first, content) = self
                 .links
                 .entry(source)
-                .or_insert_with(|| (path.to_owned(), chunks.to_vec()));
-            if first != path && content == chunks {
-                return Ok(hard_link(first, path, found.as_ref())?);
+                .or_insert_with(|| (place.clone(), chunks.to_vec()));
+            if first.name != place.name && content == chunks {
+                return Ok(hard_link(&first.path, path, found.as_ref())?);
             }
         }
         // Two names that shared an inode are separate files now.
@@ -198,6 +268,12 @@ impl Walk<'_> {
         };
         content::write(self.repository, &file, node, known)
     }
+}
+
+/// Whether this file system refuses the name of an entry, as too long or as wrongly encoded.
+fn is_foreign_name(error: &anyhow::Error) -> bool {
+    let errno = error.downcast_ref().and_then(Errno::from_io_error);
+    matches!(errno, Some(Errno::NAMETOOLONG | Errno::ILSEQ))
 }
 
 fn inode(found: &Metadata) -> Inode {
@@ -242,7 +318,7 @@ fn create_fifo(_path: &Path) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-fn remove_extras(directory: &Path, wanted: &Entries, depth: usize) -> io::Result<()> {
+fn remove_extras(directory: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result<()> {
     attributes::unlock(
         directory,
         &fs::symlink_metadata(directory)?,
@@ -250,8 +326,7 @@ fn remove_extras(directory: &Path, wanted: &Entries, depth: usize) -> io::Result
     );
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        let name = entry.file_name();
-        if !wanted.contains_key(&name) && !tree::is_ignored(&name, depth) {
+        if !stays(&entry.file_name()) {
             remove(&entry.path(), &entry.metadata()?)?;
         }
     }
@@ -264,7 +339,7 @@ fn remove(path: &Path, found: &Metadata) -> io::Result<()> {
         return fs::remove_file(path);
     }
     fs::remove_dir_all(path).or_else(|_| {
-        remove_extras(path, &Entries::new(), usize::MAX)?;
+        remove_extras(path, &|_| false)?;
         fs::remove_dir(path)
     })
 }

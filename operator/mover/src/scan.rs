@@ -1,50 +1,66 @@
 //! The primary's volumes as a source for rustic. The application changes them meanwhile, so each entry is opened relative to its
-//! directory and never through a symlink.
+//! directory and never through a symlink, and is described by its descriptor.
 
 use std::{
+    collections::BTreeSet,
     ffi::{OsStr, OsString},
-    fs::File,
+    fs::{self, File},
     io::{self, Read},
-    os::{fd::OwnedFd, unix::ffi::OsStrExt},
+    os::unix::{ffi::OsStrExt, fs::MetadataExt},
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::Arc,
+    time::SystemTime,
     vec,
 };
 
-use anyhow::{Result, anyhow};
-use jiff::{SignedDuration, Timestamp};
+use anyhow::{Result, bail, ensure};
+use jiff::Timestamp;
+use parking_lot::Mutex;
 use rustic_core::{
     ReadSource, ReadSourceEntry, ReadSourceOpen, RusticResult,
     repofile::{Metadata, Node, NodeType},
 };
 use rustix::{
-    fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat},
+    fs::{AtFlags, Dir, FileType, Stat},
     io::Errno,
 };
 
 use crate::{
     backend::to_rustic,
+    gaps::Gaps,
     link::Link,
     mode,
+    reader::{self, Reader, Torn},
+    survey::{self, Inode},
     tree::{MAX_DEPTH, is_ignored},
+    xattrs,
 };
 
-/// Two ticks of the kernel's clock at 100 Hz. A second write within a tick leaves the ctime as it is.
-const FINE_TICK: SignedDuration = SignedDuration::from_millis(20);
-/// The same for file systems that keep whole seconds.
-const COARSE_TICK: SignedDuration = SignedDuration::from_secs(2);
-/// `NONBLOCK` is for a file that has become a FIFO since its `stat`.
-const READ: OFlags = OFlags::RDONLY
-    .union(OFlags::CLOEXEC)
-    .union(OFlags::NOFOLLOW)
-    .union(OFlags::NONBLOCK);
-
-/// One scan of the volumes. rustic skips unreadable files, so the scan keeps its first failure itself.
+/// One pass over the volumes. rustic skips unreadable files, so the scan notes them itself.
 #[derive(Clone)]
 pub(crate) struct Scan {
     volumes: Arc<Path>,
     link: Arc<Link>,
-    failure: Arc<OnceLock<String>>,
+    start: SystemTime,
+    found: Arc<Mutex<Found>>,
+}
+
+#[derive(Default)]
+struct Found {
+    gaps: Gaps,
+    files: BTreeSet<Inode>,
+    newest: Option<Timestamp>,
+    /// Why a whole volume cannot be read.
+    failure: Option<String>,
+}
+
+/// The result of a pass.
+pub(crate) struct Scanned {
+    pub gaps: Gaps,
+    /// No entry has a later mtime.
+    pub newest: SystemTime,
+    /// Whether nothing was modified during the pass, so that each later write leaves a later mtime.
+    pub was_quiet: bool,
 }
 
 impl Scan {
@@ -52,40 +68,49 @@ impl Scan {
         Self {
             volumes: volumes.into(),
             link,
-            failure: Arc::default(),
+            start: SystemTime::now(),
+            found: Arc::default(),
         }
     }
 
-    /// Fails if the scan has left out a file that exists, or has lost its follower.
-    pub(crate) fn check(&self) -> Result<()> {
-        if self.link.is_broken() {
-            return Err(anyhow!("the follower is gone"));
+    /// Ends the pass, and looks for files that moved past it. Fails if the scan has lost a volume or its follower.
+    pub(crate) fn finish(&self) -> Result<Scanned> {
+        ensure!(!self.link.is_broken(), "the follower is gone");
+        let mut found = std::mem::take(&mut *self.found.lock());
+        if let Some(failure) = found.failure {
+            bail!(failure);
         }
-        self.failure
-            .get()
-            .map_or(Ok(()), |failure| Err(anyhow!(failure.clone())))
+        if let Some(path) = survey::missed_file(&self.volumes, &found.files, self.start)? {
+            found.gaps.add_moving(&path);
+        }
+        let (newest, start) = (found.newest.unwrap_or_default(), self.start.try_into()?);
+        Ok(Scanned {
+            gaps: found.gaps,
+            newest: newest.into(),
+            was_quiet: newest < start && reader::is_settled(newest, start),
+        })
     }
 
-    /// Records an error, unless it says that the entry has vanished or changed its type.
     fn note(&self, path: &Path, error: &io::Error) {
-        if !matches!(
-            Errno::from_io_error(error),
-            Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP)
-        ) {
-            self.fail(path, error);
+        let mut found = self.found.lock();
+        let is_torn = matches!(error.get_ref(), Some(cause) if cause.is::<Torn>());
+        match Errno::from_io_error(error) {
+            _ if path.components().count() <= 1 => {
+                let path = self.volumes.join(path);
+                found.failure = Some(format!("cannot read {}: {error}", path.display()));
+            }
+            // The entry has vanished.
+            Some(Errno::NOENT) => {}
+            // The entry has changed its type.
+            Some(Errno::LOOP | Errno::NXIO) => found.gaps.add_changing(path),
+            _ if is_torn => found.gaps.add_changing(path),
+            _ => found.gaps.add(path, error),
         }
-    }
-
-    fn fail(&self, path: &Path, error: &io::Error) {
-        _ = self.failure.set(format!(
-            "cannot read {}: {error}",
-            self.volumes.join(path).display()
-        ));
     }
 }
 
 impl ReadSource for Scan {
-    type Open = Unopened;
+    type Open = Unread;
     type Iter = Walk;
 
     fn size(&self) -> RusticResult<Option<u64>> {
@@ -93,10 +118,9 @@ impl ReadSource for Scan {
     }
 
     fn entries(&self) -> Walk {
-        let root =
-            File::open(&self.volumes).and_then(|root| Level::list(root.into(), PathBuf::new()));
+        let root = File::open(&self.volumes).and_then(|root| Level::list(root, PathBuf::new()));
         let levels = root
-            .inspect_err(|error| self.fail(Path::new(""), error))
+            .inspect_err(|error| self.note(Path::new(""), error))
             .into_iter()
             .collect();
         Walk {
@@ -108,13 +132,13 @@ impl ReadSource for Scan {
 
 /// An open directory and its names that are still to be visited.
 struct Level {
-    directory: Arc<OwnedFd>,
+    directory: Arc<File>,
     path: PathBuf,
     names: vec::IntoIter<OsString>,
 }
 
 impl Level {
-    fn list(directory: OwnedFd, path: PathBuf) -> io::Result<Self> {
+    fn list(directory: File, path: PathBuf) -> io::Result<Self> {
         let mut names = Vec::new();
         for entry in Dir::read_from(&directory)? {
             names.push(OsStr::from_bytes(entry?.file_name().to_bytes()).to_owned());
@@ -137,17 +161,17 @@ pub(crate) struct Walk {
 }
 
 impl Iterator for Walk {
-    type Item = RusticResult<ReadSourceEntry<Unopened>>;
+    type Item = RusticResult<ReadSourceEntry<Unread>>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        while self.scan.check().is_ok() {
+        while !self.scan.link.is_broken() {
             let level = self.levels.last_mut()?;
             let Some(name) = level.names.next() else {
                 self.levels.pop();
                 continue;
             };
             let (directory, path) = (level.directory.clone(), level.path.join(&name));
-            match self.visit(directory, &name, &path) {
+            match self.visit(&directory, &name, &path) {
                 Ok(Some(entry)) => return Some(Ok(entry)),
                 Ok(None) => {}
                 Err(error) => self.scan.note(&path, &error),
@@ -160,46 +184,71 @@ impl Iterator for Walk {
 impl Walk {
     fn visit(
         &mut self,
-        directory: Arc<OwnedFd>,
+        directory: &File,
         name: &OsStr,
         path: &Path,
-    ) -> io::Result<Option<ReadSourceEntry<Unopened>>> {
+    ) -> io::Result<Option<ReadSourceEntry<Unread>>> {
         let depth = self.levels.len() - 1;
         if is_ignored(name, depth) {
             return Ok(None);
         }
-        let stat = rustix::fs::statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
-        let kind = match FileType::from_raw_mode(stat.st_mode) {
-            FileType::Directory if depth >= MAX_DEPTH => {
-                return Err(io::Error::other("the directory is nested too deeply"));
-            }
-            FileType::Directory => {
-                let opened =
-                    rustix::fs::openat(&directory, name, READ | OFlags::DIRECTORY, Mode::empty())?;
-                self.levels.push(Level::list(opened, path.to_owned())?);
-                NodeType::Dir
-            }
+        let stat = rustix::fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
+        let (node, open) = match FileType::from_raw_mode(stat.st_mode) {
+            FileType::Directory => self.open(directory, name, path)?,
             _ if depth == 0 => return Ok(None),
-            FileType::RegularFile => NodeType::File,
-            FileType::Symlink => match rustix::fs::readlinkat(&directory, name, Vec::new()) {
-                Err(Errno::INVAL) => return Ok(None),
-                target => NodeType::from_link(Path::new(OsStr::from_bytes(target?.as_bytes()))),
-            },
-            FileType::Fifo => NodeType::Fifo,
+            FileType::RegularFile => self.open(directory, name, path)?,
+            FileType::Symlink => {
+                let target = match rustix::fs::readlinkat(directory, name, Vec::new()) {
+                    Err(Errno::INVAL) => return Err(io::Error::other(Torn)),
+                    target => target?,
+                };
+                let target = Path::new(OsStr::from_bytes(target.as_bytes()));
+                (node(name, NodeType::from_link(target), &stat), None)
+            }
+            FileType::Fifo => (node(name, NodeType::Fifo, &stat), None),
             _ => return Ok(None),
         };
-        let meta = metadata(&stat, &kind);
-        let open = Unopened {
-            scan: self.scan.clone(),
-            directory,
-            path: path.to_owned(),
-            size: meta.size,
-        };
+        let mut found = self.scan.found.lock();
+        found.newest = found.newest.max(node.meta.mtime);
         Ok(Some(ReadSourceEntry {
             path: path.to_owned(),
-            node: Node::new_node(name, kind, meta),
-            open: Some(open),
+            node,
+            open,
         }))
+    }
+
+    /// Opens a file or a directory. Its name may lead to another entry by now, so only the descriptor counts.
+    fn open(
+        &mut self,
+        directory: &File,
+        name: &OsStr,
+        path: &Path,
+    ) -> io::Result<(Node, Option<Unread>)> {
+        let file = survey::open(directory, name)?;
+        let (found, stat) = (file.metadata()?, rustix::fs::fstat(&file)?);
+        if found.is_dir() {
+            if self.levels.len() > MAX_DEPTH {
+                return Err(io::Error::other("the directory is nested too deeply"));
+            }
+            let mut node = node(name, NodeType::Dir, &stat);
+            xattrs::record(&file, &mut node)?;
+            self.levels.push(Level::list(file, path.to_owned())?);
+            return Ok((node, None));
+        }
+        if !found.is_file() {
+            return Err(io::Error::other(Torn));
+        }
+        let inode = (found.dev(), found.ino());
+        self.scan.found.lock().files.insert(inode);
+        let mut node = file_node(name, &found, &stat);
+        xattrs::record(&file, &mut node)?;
+        let unread = Unread {
+            scan: self.scan.clone(),
+            path: path.to_owned(),
+            file,
+            size: found.len(),
+        };
+        Ok((node, Some(unread)))
     }
 }
 
@@ -210,91 +259,70 @@ impl Walk {
     clippy::unnecessary_cast,
     reason = "the types of the fields of `stat` differ between platforms"
 )]
-fn metadata(stat: &Stat, kind: &NodeType) -> Metadata {
-    let is_file = *kind == NodeType::File;
-    let ctime = Timestamp::new(stat.st_ctime, stat.st_ctime_nsec as i32)
-        .ok()
-        .filter(|_| is_file);
-    Metadata {
-        mode: Some(mode::to_restic(stat.st_mode as u32, kind)),
+fn node(name: &OsStr, kind: NodeType, stat: &Stat) -> Node {
+    let meta = Metadata {
+        mode: Some(mode::to_restic(stat.st_mode as u32, &kind)),
         mtime: Timestamp::new(stat.st_mtime, stat.st_mtime_nsec as i32).ok(),
-        ctime: ctime.map(|ctime| settled(ctime, Timestamp::now())),
         uid: Some(stat.st_uid),
         gid: Some(stat.st_gid),
         inode: stat.st_ino,
         device_id: stat.st_dev as u64,
-        size: if is_file { stat.st_size as u64 } else { 0 },
-        links: if is_file { stat.st_nlink as u64 } else { 0 },
         ..Metadata::default()
-    }
-}
-
-/// The ctime to record. A file that may change again within its tick gets another time, so that the next copy reads it.
-fn settled(ctime: Timestamp, now: Timestamp) -> Timestamp {
-    let tick = if ctime.subsec_nanosecond() == 0 {
-        COARSE_TICK
-    } else {
-        FINE_TICK
     };
-    if now.duration_since(ctime).abs() < tick {
-        now
-    } else {
-        ctime
-    }
+    Node::new_node(name, kind, meta)
 }
 
-/// A file that rustic opens only if it differs from the parent snapshot.
-pub(crate) struct Unopened {
+fn file_node(name: &OsStr, found: &fs::Metadata, stat: &Stat) -> Node {
+    let mut node = node(name, NodeType::File, stat);
+    let (ctime, now) = (reader::ctime(found), Timestamp::now());
+    // A file that may change again within its tick gets another time, so that the next copy reads it.
+    node.meta.ctime = Some(if reader::is_settled(ctime, now) {
+        ctime
+    } else {
+        now
+    });
+    node.meta.size = found.len();
+    node.meta.links = found.nlink();
+    node
+}
+
+/// A file that rustic reads only if it differs from the parent snapshot.
+pub(crate) struct Unread {
     scan: Scan,
-    directory: Arc<OwnedFd>,
     path: PathBuf,
+    file: File,
     size: u64,
 }
 
-impl ReadSourceOpen for Unopened {
-    type Reader = Opened;
+impl ReadSourceOpen for Unread {
+    type Reader = Reading;
 
-    fn open(self) -> RusticResult<Opened> {
-        let open = || -> io::Result<File> {
-            let name = self.path.file_name().unwrap_or_default();
-            let file = File::from(rustix::fs::openat(
-                &self.directory,
-                name,
-                READ,
-                Mode::empty(),
-            )?);
-            if file.metadata()?.is_file() {
-                Ok(file)
-            } else {
-                Err(Errno::NOENT.into())
-            }
-        };
-        let file = to_rustic(
-            open()
-                .inspect_err(|error| self.scan.note(&self.path, error))
-                .map_err(Into::into),
-        )?;
-        Ok(Opened {
-            file: file.take(self.size),
+    fn open(self) -> RusticResult<Reading> {
+        let reader = Reader::new(self.file, self.size)
+            .inspect_err(|error| self.scan.note(&self.path, error));
+        Ok(Reading {
+            reader: to_rustic(reader.map_err(Into::into))?,
             scan: self.scan,
             path: self.path,
         })
     }
 }
 
-/// A file up to its size at the scan, so that a growing file has an end.
-pub(crate) struct Opened {
+/// A file whose errors become gaps of the scan.
+pub(crate) struct Reading {
     scan: Scan,
     path: PathBuf,
-    file: io::Take<File>,
+    reader: Reader,
 }
 
-impl Read for Opened {
+impl Read for Reading {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.scan.check().map_err(io::Error::other)?;
-        self.file.read(buffer).inspect_err(|error| {
+        if self.scan.link.is_broken() {
+            return Err(io::Error::other("the follower is gone"));
+        }
+        self.reader.read(buffer).inspect_err(|error| {
             if error.kind() != io::ErrorKind::Interrupted {
-                self.scan.fail(&self.path, error);
+                self.scan.note(&self.path, error);
             }
         })
     }

@@ -1,6 +1,7 @@
-//! The loop of a follower.
+//! The loops of a follower and of a primary.
 
 use std::{
+    net::SocketAddr,
     sync::mpsc::Receiver,
     thread,
     time::{Duration, Instant},
@@ -9,7 +10,12 @@ use std::{
 use anyhow::Result;
 use parking_lot::Mutex;
 
-use crate::{Follower, problem, status::Status};
+use crate::{
+    Cause, Follower, Paths, Primary,
+    gaps::Gaps,
+    problem,
+    status::{Age, Status},
+};
 
 /// The wait after a first failure. It doubles with each further failure.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
@@ -17,6 +23,22 @@ const FIRST_RETRY: Duration = Duration::from_secs(1);
 const MAX_RETRY: Duration = Duration::from_secs(10);
 /// The time between two starts, so that requests cannot keep a primary scanning.
 const MIN_SPACING: Duration = Duration::from_millis(250);
+/// The time between two checks of the markers, which is the period of the mover's readiness probe.
+pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// Serves followers while the volumes hold the workload's data, and is not ready otherwise.
+pub(crate) fn serve(paths: &Paths, listen: SocketAddr, status: &Mutex<Status>) -> ! {
+    let mut primary: Option<Primary> = None;
+    loop {
+        let outcome = match &primary {
+            Some(primary) => primary.check(),
+            None => Primary::start(paths.clone(), listen).map(|started| primary = Some(started)),
+        };
+        status.lock().ready = outcome.is_ok();
+        publish_problem(&outcome, status);
+        thread::sleep(CHECK_EVERY);
+    }
+}
 
 /// Copies once per interval and at each request.
 pub(crate) fn follow(
@@ -31,35 +53,72 @@ pub(crate) fn follow(
     loop {
         // This copy serves every request so far.
         _ = requests.try_recv();
+        let handover = status.lock().requested_handover.take();
         let start = Instant::now();
-        let outcome = follower.transfer().and_then(|copy| follower.restore(copy));
+        let fetched = follower.fetch(handover.is_some());
+        let outcome = fetched.and_then(|copy| follower.restore(copy));
         publish(&follower, &outcome, status);
+        if outcome.is_ok() && handover.is_some() {
+            status.lock().handover = handover;
+        }
         follower.tidy(&outcome);
-        let wait = if outcome.is_ok() {
+        let is_applied = outcome.as_ref().err().is_none_or(anyhow::Error::is::<Gaps>);
+        let wait = if is_applied {
+            retry = FIRST_RETRY;
             interval.saturating_sub(start.elapsed())
         } else {
-            retry.min(interval)
+            let wait = retry.min(interval);
+            retry = (retry * 2).min(MAX_RETRY);
+            wait
         };
-        retry = if outcome.is_ok() {
-            FIRST_RETRY
-        } else {
-            (retry * 2).min(MAX_RETRY)
-        };
-        _ = requests.recv_timeout(wait);
+        await_turn(&follower, wait, requests, status);
         thread::sleep(MIN_SPACING.saturating_sub(start.elapsed()));
     }
 }
 
+/// Waits for a request, for at most `wait`. The wait also ends when a volume loses its copy.
+fn await_turn(
+    follower: &Follower,
+    wait: Duration,
+    requests: &Receiver<()>,
+    status: &Mutex<Status>,
+) {
+    let start = Instant::now();
+    while let Some(left) = wait.checked_sub(start.elapsed()) {
+        if requests.recv_timeout(left.min(CHECK_EVERY)).is_ok() {
+            return;
+        }
+        if follower.as_of().is_none() && status.lock().age.take().is_some() {
+            return;
+        }
+    }
+}
+
 fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
-    let problem = outcome.as_ref().err().map(problem::message);
-    let previous = {
+    let (as_of, error) = (follower.as_of(), outcome.as_ref().err());
+    let gaps = error.and_then(anyhow::Error::downcast_ref::<Gaps>);
+    {
         let mut status = status.lock();
-        status.as_of = follower.as_of();
-        std::mem::replace(&mut status.problem, problem.clone())
-    };
+        if status.age.map(|age| age.as_of) != as_of {
+            status.age = as_of.map(Age::since);
+        }
+        status.is_busy = gaps.is_some_and(|gaps| gaps.is_busy);
+        status.has_diverged = match error.and_then(problem::cause) {
+            Some(Cause::OtherDataset) => true,
+            // Without an offer, the last answer holds.
+            Some(Cause::Unreachable) => status.has_diverged,
+            _ => false,
+        };
+    }
+    publish_problem(outcome, status);
+}
+
+fn publish_problem(outcome: &Result<()>, status: &Mutex<Status>) {
+    let problem = outcome.as_ref().err().map(problem::message);
+    let previous = std::mem::replace(&mut status.lock().problem, problem.clone());
     match problem {
         Some(problem) if previous.as_ref() != Some(&problem) => {
-            tracing::warn!(problem, "the copy failed");
+            tracing::warn!(problem, "copies fail");
         }
         None if previous.is_some() => tracing::info!("copies succeed again"),
         _ => {}

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use rustic_core::Id;
 use serde::{Deserialize, Serialize};
 
-use crate::{disk, problem::of_store};
+use crate::{disk, gaps::Gaps, identity::Identity, problem::of_store};
 
 const FILE: &str = "state.json";
 const DRAFT: &str = "state.json.new";
@@ -27,10 +27,17 @@ pub(crate) struct Size {
     pub index_files: usize,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The marker and the gaps of a copy that is being restored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Arriving {
+    pub identity: Identity,
+    pub gaps: Gaps,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct State {
-    /// The dataset of the volumes. A copy of another dataset is refused.
+    /// The dataset of the volumes, which is all that a release without markers knows of them.
     pub dataset: Option<Id>,
     /// The last good copy. Without `pending`, the volumes equal it.
     pub good: Option<Received>,
@@ -42,6 +49,29 @@ pub(crate) struct State {
     pub repaired: bool,
     /// The size after the last prune.
     pub pruned: Size,
+    /// The marker of `good`, or of a primary's volumes.
+    pub identity: Option<Identity>,
+    /// The gaps of `good`.
+    pub gaps: Gaps,
+    /// The time of the last copy before `good` that lacked no busy file.
+    pub whole_as_of: Option<SystemTime>,
+    /// The details of `pending`.
+    pub arriving: Option<Arriving>,
+    /// The last orders of the owner that were used. Each holds once.
+    pub adopted: Option<u64>,
+    pub discarded: Option<u64>,
+}
+
+impl State {
+    /// The moment before which the last good copy has all writes.
+    pub(crate) fn as_of(&self) -> Option<SystemTime> {
+        let good = self.good?;
+        if self.gaps.is_busy {
+            self.whole_as_of
+        } else {
+            Some(good.as_of)
+        }
+    }
 }
 
 pub(crate) fn load(store: &Path) -> Result<State> {

@@ -1,4 +1,4 @@
-//! The status endpoints: `GET /readyz`, `GET /metrics` and `POST /copy`.
+//! The status endpoints: `GET /readyz`, `GET /metrics` and `POST /copy`. With `?handover=EPOCH` the copy is the last copy of that handover.
 
 use std::{
     fmt::Write as _,
@@ -20,11 +20,38 @@ const MAX_REQUEST_BYTES: u64 = 8 << 10;
 /// The time for a request from within the cluster.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The age of a follower's copy. It grows by the monotonic clock, so a step of the wall clock makes no copy younger.
+#[derive(Clone, Copy)]
+pub(crate) struct Age {
+    /// The moment at which the follower requested the copy.
+    pub as_of: SystemTime,
+    then: Duration,
+    noted: Instant,
+}
+
+impl Age {
+    pub(crate) fn since(as_of: SystemTime) -> Self {
+        Self {
+            as_of,
+            // The clock has stepped back behind the copy, which is at least as old as the step is long.
+            then: as_of.elapsed().unwrap_or_else(|ahead| ahead.duration()),
+            noted: Instant::now(),
+        }
+    }
+}
+
 #[derive(Clone, Default)]
 pub(crate) struct Status {
     pub ready: bool,
-    /// The moment at which a follower requested its restored copy.
-    pub as_of: Option<SystemTime>,
+    pub age: Option<Age>,
+    /// Whether the follower refuses the primary's data.
+    pub has_diverged: bool,
+    /// Whether the last copy lacks a file that kept changing.
+    pub is_busy: bool,
+    /// The handover that the next copy is for.
+    pub requested_handover: Option<u64>,
+    /// The handover whose last copy is restored.
+    pub handover: Option<u64>,
     /// The message of the last attempt, if it failed.
     pub problem: Option<String>,
     /// Wakes a follower. The channel holds one request, so further requests coalesce.
@@ -50,8 +77,7 @@ fn exchange(mut stream: &TcpStream, status: &Mutex<Status>) -> io::Result<()> {
         .transpose()?
         .is_some_and(|header| !header.is_empty())
     {}
-    let status = status.lock().clone();
-    let (code, body) = answer(&request, &status);
+    let (code, body) = answer(&request, &mut status.lock());
     let headers = "Content-Type: text/plain; version=0.0.4; charset=utf-8\r\nConnection: close";
     stream.write_all(
         format!(
@@ -65,13 +91,19 @@ fn exchange(mut stream: &TcpStream, status: &Mutex<Status>) -> io::Result<()> {
     io::copy(&mut reader, &mut io::sink()).map(drop)
 }
 
-fn answer(request: &str, status: &Status) -> (&'static str, String) {
+fn answer(request: &str, status: &mut Status) -> (&'static str, String) {
     let mut words = request.split([' ', '?']);
     match (words.next(), words.next(), &status.trigger) {
         (Some("GET"), Some("/readyz"), _) if status.ready => ("200 OK", "ready\n".to_owned()),
         (Some("GET"), Some("/readyz"), _) => ("503 Service Unavailable", "starting\n".to_owned()),
-        (Some("GET"), Some("/metrics"), _) => ("200 OK", metrics(status, SystemTime::now())),
+        (Some("GET"), Some("/metrics"), _) => ("200 OK", metrics(status)),
         (Some("POST"), Some("/copy"), Some(trigger)) => {
+            let epoch = words
+                .next()
+                .and_then(|query| query.strip_prefix("handover="));
+            if let Some(epoch) = epoch.and_then(|epoch| epoch.parse().ok()) {
+                status.requested_handover = Some(epoch);
+            }
             _ = trigger.try_send(());
             ("202 Accepted", "a copy follows\n".to_owned())
         }
@@ -82,7 +114,7 @@ fn answer(request: &str, status: &Status) -> (&'static str, String) {
     }
 }
 
-pub(crate) fn metrics(status: &Status, now: SystemTime) -> String {
+pub(crate) fn metrics(status: &Status) -> String {
     let mut text = String::new();
     let mut gauge = |name: &str, help: &str, sample: String| {
         _ = writeln!(
@@ -90,13 +122,25 @@ pub(crate) fn metrics(status: &Status, now: SystemTime) -> String {
             "# HELP {name} {help}\n# TYPE {name} gauge\n{name}{sample}"
         );
     };
-    if let Some(as_of) = status.as_of {
-        let age = now.duration_since(as_of).unwrap_or_default().as_secs_f64();
+    if let Some(age) = status.age {
+        let age = (age.then + age.noted.elapsed()).as_secs_f64();
         gauge(
             "hanse_copy_age_seconds",
             "Time since the restored copy was requested.",
             format!(" {age:.6}"),
         );
+    }
+    if let Some(epoch) = status.handover {
+        let help = "The epoch of the handover whose last copy is restored.";
+        gauge("hanse_copy_handover", help, format!(" {epoch}"));
+    }
+    if status.has_diverged {
+        let help = "The primary's data does not continue this follower's.";
+        gauge("hanse_copy_diverged", help, " 1".to_owned());
+    }
+    if status.is_busy {
+        let help = "The last copy lacks a file that kept changing.";
+        gauge("hanse_copy_busy", help, " 1".to_owned());
     }
     if let Some(problem) = &status.problem {
         let message = problem.replace('\\', "\\\\").replace('"', "\\\"");

@@ -57,12 +57,12 @@ impl Store {
     }
 
     pub(crate) fn state(&self) -> State {
-        self.state
+        self.state.clone()
     }
 
     /// Changes the state, on disk first.
     pub(crate) fn update(&mut self, change: impl FnOnce(&mut State)) -> Result<()> {
-        let mut state = self.state;
+        let mut state = self.state();
         change(&mut state);
         if state != self.state {
             state::save(&self.directory, &state)?;

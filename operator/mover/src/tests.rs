@@ -1,8 +1,12 @@
 //! Copies between temporary directories over loopback.
 
+mod changes;
 mod copies;
 mod faults;
+mod files;
 mod hostile;
+mod identity;
+mod release;
 mod status;
 
 use std::{
@@ -53,6 +57,34 @@ impl Site {
             .unwrap()
             .address()
             .to_string()
+    }
+
+    /// The error of a primary that does not start.
+    fn refusal(&self) -> String {
+        let started = Primary::start(self.paths.clone(), ([127, 0, 0, 1], 0).into());
+        problem::message(&started.err().unwrap())
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    /// Replaces the volume `data` by an empty volume.
+    fn replace_volume(&self) {
+        fs::remove_dir_all(self.path("")).unwrap();
+        fs::create_dir(self.path("")).unwrap();
+    }
+
+    /// Puts a key into the mover's Secret.
+    fn order(&self, key: &str, value: &str) {
+        fs::write(self.root.path().join(key), value).unwrap();
+    }
+
+    /// Makes the last copy of a handover.
+    fn copy_last(&self, source: &str) -> Result<()> {
+        let mut follower = self.follow(source);
+        let copy = follower.fetch(true)?;
+        follower.restore(copy)
     }
 
     fn follow(&self, source: &str) -> Follower {

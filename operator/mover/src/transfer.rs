@@ -1,20 +1,22 @@
 //! The follower's side of a transfer: it requests a copy and serves its repository to the primary.
 
-use std::{
-    path::Path,
-    time::{Duration, SystemTime},
-};
+use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
 use rustic_core::{FileType, Id};
 
 use crate::{
+    Paths,
+    apply::Delivery,
     backend::Files,
+    gaps::Gaps,
     handshake,
+    identity::Position,
     link::Link,
     local::{Local, id_of},
-    net,
+    net, orders,
+    overwrite::{self, Offer},
     problem::{self, Cause},
     protocol::{Call, Reply, Request},
     state::Received,
@@ -26,49 +28,62 @@ const OFFER_PATIENCE: Duration = Duration::from_secs(10);
 /// The wait for a living primary's next call: it may read two terabytes at 100 MB/s and find no change.
 const CALL_PATIENCE: Duration = Duration::from_hours(6);
 
-pub(crate) fn transfer(store: &Store, source: &str, secret_file: &Path) -> Result<Received> {
-    let secret = handshake::read_secret(secret_file)?;
+pub(crate) fn transfer(
+    store: &Store,
+    source: &str,
+    paths: &Paths,
+    is_last: bool,
+) -> Result<Delivery> {
+    let secret = handshake::read_secret(&paths.secret_file)?;
     let stream = net::dial(source)
         .with_context(|| source.to_owned())
         .context(Cause::Unreachable)?;
     handshake::as_follower(&stream, &secret)?;
     let link = Link::new(stream).context(Cause::Interrupted)?;
-    let dataset = match link.receive(OFFER_PATIENCE).context(Cause::Interrupted)?.0 {
-        Call::Offer { dataset } => dataset,
+    let (dataset, offered) = match link.receive(OFFER_PATIENCE).context(Cause::Interrupted)?.0 {
+        Call::Offer { dataset, position } => (dataset, position),
         Call::Failed { reason } => return Err(anyhow!(reason).context(Cause::PrimaryFailed)),
         Call::List { .. } | Call::Read { .. } | Call::Write { .. } | Call::Complete { .. } => {
             return Err(out_of_turn());
         }
     };
     let state = store.state();
-    ensure!(
-        state.dataset.is_none_or(|own| own == dataset),
-        Cause::OtherDataset
-    );
-    let repository = store.repository()?;
-    let parent = state
-        .pending
-        .or(state.good)
-        .filter(|_| !state.repaired)
-        .map(|copy| copy.snapshot);
+    let discard = orders::discard(paths).filter(|epoch| Some(*epoch) != state.discarded);
+    if discard.is_none() {
+        let offer = Offer {
+            has_history: offered.is_some(),
+            position: &offered.clone().unwrap_or_else(|| Position::start(dataset)),
+        };
+        overwrite::check(&paths.volumes, offer)?;
+    }
+    // A primary without markers may have missed writes through `mmap`, so the first copy after its upgrade reads every file.
+    let held = state.arriving.map(|copy| copy.identity).or(state.identity);
+    let is_upgraded = offered.is_some() && held.is_some_and(|held| held.position.number() == 0);
+    let parent = state.pending.or(state.good);
+    let parent = parent.filter(|_| !state.repaired && !is_upgraded && discard.is_none());
+    let request = Request {
+        key: store.repository()?.key(),
+        parent: parent.map(|copy| copy.snapshot),
+        is_last,
+        keeps_gaps: true,
+    };
     let as_of = SystemTime::now();
-    link.send(
-        &Request {
-            key: repository.key(),
-            parent,
+    link.send(&request, &[]).context(Cause::Interrupted)?;
+    let (snapshot, position, gaps) = serve(&link, &store.files)?;
+    Ok(Delivery {
+        copy: Received {
+            dataset,
+            snapshot,
+            as_of,
         },
-        &[],
-    )
-    .context(Cause::Interrupted)?;
-    Ok(Received {
-        dataset,
-        snapshot: serve(&link, &store.files)?,
-        as_of,
+        position,
+        gaps,
+        discard,
     })
 }
 
-/// Answers calls until the primary names the complete snapshot.
-fn serve(link: &Link, files: &Local) -> Result<Id> {
+/// Answers calls until the primary names the complete snapshot, its position and its gaps.
+fn serve(link: &Link, files: &Local) -> Result<(Id, Option<Position>, Gaps)> {
     loop {
         let (call, body) = link.receive(CALL_PATIENCE).context(Cause::Interrupted)?;
         let answer = match call {
@@ -91,7 +106,13 @@ fn serve(link: &Link, files: &Local) -> Result<Id> {
                 write(files, kind, id, body)?;
                 Ok(Vec::new())
             }
-            Call::Complete { snapshot } => return Ok(snapshot),
+            Call::Complete { snapshot, position } => {
+                let gaps = match position {
+                    Some(_) => serde_json::from_slice(&body).context(Cause::Invalid)?,
+                    None => Gaps::default(),
+                };
+                return Ok((snapshot, position, gaps));
+            }
             Call::Failed { reason } => return Err(anyhow!(reason).context(Cause::PrimaryFailed)),
             Call::Offer { .. } => return Err(out_of_turn()),
         };

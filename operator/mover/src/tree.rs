@@ -6,6 +6,7 @@ use std::{
     fs,
     os::unix::ffi::OsStrExt,
     path::Path,
+    time::SystemTime,
 };
 
 use anyhow::{Context, Result, anyhow};
@@ -27,9 +28,12 @@ const MAX_ENTRIES: usize = 64 << 20;
 
 pub(crate) type Entries = BTreeMap<OsString, Node>;
 
-/// Whether a name belongs to the file system. The mount points have depth 0.
+/// The directory with the marker, in a volume without extended attributes.
+pub(crate) const MARKER_DIRECTORY: &str = ".hanse-data";
+
+/// Whether a name belongs to the file system or to the mover. The mount points have depth 0.
 pub(crate) fn is_ignored(name: &OsStr, depth: usize) -> bool {
-    depth <= 1 && name == "lost+found"
+    depth <= 1 && (name == "lost+found" || name == MARKER_DIRECTORY)
 }
 
 pub(crate) fn root(repository: &Indexed, snapshot: Id) -> Result<TreeId> {
@@ -93,17 +97,36 @@ pub(crate) fn read_chunk(repository: &Indexed, chunk: &DataId) -> Result<Bytes> 
         .map_err(damaged)
 }
 
+/// The facts about a valid copy.
+pub(crate) struct Outline {
+    /// Each volume with the number of entries in its root.
+    pub volumes: BTreeMap<OsString, usize>,
+    /// The latest mtime.
+    pub newest: SystemTime,
+}
+
 /// Checks a whole copy before the first write. With `read_data`, it also decrypts every chunk.
 pub(crate) fn validate(
     repository: &Indexed,
     snapshot: Id,
     volumes: &Path,
     read_data: bool,
-) -> Result<()> {
-    let mut queue = vec![(root(repository, snapshot)?, 0)];
+) -> Result<Outline> {
+    let mut queue = vec![(root(repository, snapshot)?, 0, None)];
     let mut count = 0;
-    while let Some((tree, depth)) = queue.pop() {
-        for (name, node) in entries(repository, tree, depth)? {
+    let mut outline = Outline {
+        volumes: BTreeMap::new(),
+        newest: SystemTime::UNIX_EPOCH,
+    };
+    while let Some((tree, depth, volume)) = queue.pop() {
+        let entries = entries(repository, tree, depth)?;
+        outline
+            .volumes
+            .extend(volume.map(|name| (name, entries.len())));
+        for (name, node) in entries {
+            if let Some(mtime) = node.meta.mtime {
+                outline.newest = outline.newest.max(mtime.into());
+            }
             count += 1;
             if count > MAX_ENTRIES {
                 return Err(invalid(format!("it has more than {MAX_ENTRIES} entries")));
@@ -112,7 +135,7 @@ pub(crate) fn validate(
                 check_mount_point(volumes, &name, &node)?;
             }
             if node.is_dir() {
-                queue.push((subtree(&node)?, depth + 1));
+                queue.push((subtree(&node)?, depth + 1, (depth == 0).then_some(name)));
             }
             for chunk in chunks(&node) {
                 chunk_length(repository, chunk)?;
@@ -122,7 +145,7 @@ pub(crate) fn validate(
             }
         }
     }
-    Ok(())
+    Ok(outline)
 }
 
 pub(crate) fn check_mount_point(volumes: &Path, name: &OsStr, node: &Node) -> Result<()> {

@@ -13,6 +13,13 @@ use rustic_core::FileType;
 
 use super::{Site, noise, pair};
 use crate::store::CHUNK_BYTES;
+use crate::{
+    Received,
+    gaps::Gaps,
+    identity::Content,
+    state::{Arriving, State},
+    volume,
+};
 
 #[test]
 fn a_copy_has_the_owners_modes_links_and_deletions_of_the_primary() {
@@ -38,7 +45,6 @@ fn a_copy_has_the_owners_modes_links_and_deletions_of_the_primary() {
     )
     .unwrap();
     fs::set_permissions(primary.path("deep"), Permissions::from_mode(0o1770)).unwrap();
-    replica.write("extra/file", "stale");
     let mut follower = replica.follow(&source);
     follower.copy_once().unwrap();
     assert_eq!(replica.listing(), primary.listing());
@@ -49,6 +55,7 @@ fn a_copy_has_the_owners_modes_links_and_deletions_of_the_primary() {
     primary.write("twin", "first");
     primary.write("file", "apart");
     primary.write("zeros", [0]);
+    replica.write("extra/file", "stale");
     follower.copy_once().unwrap();
     assert_eq!(replica.listing(), primary.listing());
     assert_eq!(replica.files(FileType::Snapshot).len(), 1);
@@ -100,16 +107,32 @@ fn the_store_stays_bounded() {
     assert!(packs <= 12, "{packs} packs");
 }
 
+/// Leaves `site` as a crash in the restore of a handover's last copy would.
+fn interrupt_restore(site: &Site, source: &str) -> Received {
+    let before = site.store().state();
+    let mut follower = site.follow(source);
+    let copy = follower.fetch(true).unwrap();
+    follower.restore(copy).unwrap();
+    let identity = site.store().state().identity.unwrap();
+    volume::mark_all(&site.paths.volumes, &identity.with(Content::Partial)).unwrap();
+    let interrupted = State {
+        pending: Some(copy),
+        arriving: Some(Arriving {
+            identity,
+            gaps: Gaps::default(),
+        }),
+        ..before
+    };
+    site.store().update(|state| *state = interrupted).unwrap();
+    site.write("file", "sec");
+    copy
+}
+
 #[test]
 fn a_promotion_finishes_a_pending_restore_and_keeps_later_writes() {
     let (primary, source, replica) = pair();
     primary.write("file", "second");
-    let copy = replica.follow(&source).transfer().unwrap();
-    replica
-        .store()
-        .update(|state| state.pending = Some(copy))
-        .unwrap();
-    replica.write("file", "sec");
+    interrupt_restore(&replica, &source);
     let promoted = replica.serve();
     assert_eq!(replica.listing(), primary.listing());
 
@@ -129,12 +152,7 @@ fn a_promotion_falls_back_to_the_last_good_copy() {
     let (primary, source, replica) = pair();
     let good = replica.listing();
     primary.write("file", "second");
-    let copy = replica.follow(&source).transfer().unwrap();
-    replica
-        .store()
-        .update(|state| state.pending = Some(copy))
-        .unwrap();
-    replica.write("file", "sec");
+    let copy = interrupt_restore(&replica, &source);
     fs::remove_file(
         replica
             .store()

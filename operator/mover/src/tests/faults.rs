@@ -10,7 +10,7 @@ use std::{
 use rustic_core::FileType;
 
 use super::{Site, cause, noise, pair};
-use crate::{Cause, Follower, Received, problem, store::CHUNK_BYTES, tree::MAX_DEPTH};
+use crate::{Cause, Follower, Received, store::CHUNK_BYTES};
 
 /// Forwards one connection and cuts it after `limit` bytes of the primary.
 fn cutting_proxy(source: &str, limit: u64) -> String {
@@ -104,23 +104,10 @@ fn a_damaged_copy_leaves_the_newer_files_of_a_former_primary() {
     replica.serve();
     replica.write("file", "newer");
     let newer = replica.listing();
+    replica.order("discard", "7");
     primary.write("large", noise(CHUNK_BYTES));
     let mut follower = replica.follow(&source);
     let copy = transfer_and_damage(&mut follower, &replica);
     assert_eq!(cause(follower.restore(copy)), Some(Cause::Damaged));
     assert_eq!(replica.listing(), newer);
-}
-
-#[test]
-fn a_directory_that_the_primary_cannot_scan_fails_the_copy_with_its_path() {
-    let (primary, source, replica) = pair();
-    let good = replica.listing();
-    fs::create_dir_all(primary.path(&"d/".repeat(MAX_DEPTH))).unwrap();
-    let error = replica.follow(&source).copy_once().unwrap_err();
-    assert_eq!(problem::cause(&error), Some(Cause::PrimaryFailed));
-    assert!(
-        problem::message(&error).contains("volumes/data/d/d"),
-        "{error:#}"
-    );
-    assert_eq!(replica.listing(), good);
 }

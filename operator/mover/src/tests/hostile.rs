@@ -107,16 +107,15 @@ fn a_device_node_is_skipped() {
     let (_primary, source, replica) = pair();
     let copy = forge(
         &replica,
-        &Forged(vec![(
-            "data/device",
-            "device",
-            NodeType::Chardev { device: 0 },
-        )]),
+        &Forged(vec![
+            ("data/device", "device", NodeType::Chardev { device: 0 }),
+            ("data/plain", "plain", NodeType::File),
+        ]),
     );
     replica.follow(&source).restore(copy).unwrap();
     assert_eq!(
         replica.listing().into_keys().collect::<Vec<_>>(),
-        [PathBuf::from("data")]
+        ["data", "data/plain"].map(PathBuf::from)
     );
 }
 

@@ -5,7 +5,7 @@ use std::{
     io::{Read, Write},
     net::{SocketAddr, TcpListener, TcpStream},
     thread,
-    time::{Duration, Instant, SystemTime},
+    time::{Duration, Instant},
 };
 
 use anyhow::anyhow;
@@ -72,6 +72,31 @@ fn a_follower_reports_its_age_and_copies_on_request() {
 }
 
 #[test]
+fn a_follower_names_the_handover_of_its_last_copy() {
+    let (primary, source, replica) = pair();
+    let address = run(
+        &replica,
+        &format!("--role follower --interval 1h --source {source}"),
+    );
+    primary.write("file", "last");
+    request(address, "POST /copy?handover=12");
+    await_response(address, "GET /metrics", "\nhanse_copy_handover 12\n");
+    assert_eq!(replica.read("file"), "last");
+}
+
+#[test]
+fn a_primary_is_ready_only_with_its_volume_or_the_owners_consent() {
+    let (primary, _, _) = pair();
+    let address = run(&primary, "--role primary --listen 127.0.0.1:0");
+    await_response(address, "GET /readyz", "200 OK");
+    primary.replace_volume();
+    await_response(address, "GET /metrics", "claim 'data' was replaced");
+    assert!(request(address, "GET /readyz").starts_with("HTTP/1.1 503"));
+    primary.order("adopt", "20");
+    await_response(address, "GET /readyz", "200 OK");
+}
+
+#[test]
 fn a_promoted_follower_is_ready_without_an_age() {
     let (_primary, _, replica) = pair();
     let address = run(&replica, "--role primary --listen 127.0.0.1:0");
@@ -91,13 +116,10 @@ fn an_idle_mover_is_ready_and_touches_nothing() {
 #[test]
 fn a_problem_is_escaped_and_bounded() {
     let problem = problem::message(&anyhow!("\"\\\n{}", "x".repeat(400)));
-    let text = metrics(
-        &Status {
-            problem: Some(problem),
-            ..Status::default()
-        },
-        SystemTime::now(),
-    );
+    let text = metrics(&Status {
+        problem: Some(problem),
+        ..Status::default()
+    });
     let expected = format!(
         r#"hanse_copy_problem{{message="\"\\ {}"}} 1"#,
         "x".repeat(297)

@@ -1,0 +1,174 @@
+//! The identity of a primary's volumes: the check that they hold the workload's data, and the positions of their copies.
+
+use std::time::SystemTime;
+
+use anyhow::{Context, Result, bail, ensure};
+use rustic_core::{Id, TreeId};
+
+use crate::{
+    Paths, apply,
+    handshake::random,
+    identity::{Content, Identity, Position, name_hash},
+    orders, problem, state,
+    store::Store,
+    volume::{self, Volume},
+};
+
+const REMEDY: &str = "start a copy with `kubectl hanse promote`";
+
+pub(crate) struct Source {
+    paths: Paths,
+    store: Store,
+    identity: Identity,
+    /// The branch of this process. It enters the history with its first copy.
+    branch: u32,
+    /// The number of the copy that began last.
+    begun: u64,
+    /// The tree of the copy with the highest number. A copy with an equal tree gets that number again.
+    newest_tree: Option<TreeId>,
+}
+
+/// A copy that is complete in the follower's store.
+pub(crate) struct Finished {
+    /// The number that [`Source::begin`] gave it.
+    pub number: u64,
+    pub tree: TreeId,
+    /// The latest mtime, if the copy equals the volumes: the application has stopped or is idle.
+    pub last_write: Option<SystemTime>,
+}
+
+impl Source {
+    /// Finishes an interrupted restore, checks the volumes, and marks them as written to.
+    pub(crate) fn take_over(paths: &Paths) -> Result<Self> {
+        let mut store = Store::open(&paths.store)?;
+        if let Err(error) = apply::resume(&mut store, &paths.volumes) {
+            tracing::warn!(error = problem::message(&error), "cannot finish a restore");
+        }
+        let (state, volumes) = (store.state(), volume::list(&paths.volumes)?);
+        let adopt = orders::adopt(paths);
+        let identity = match identify(state.identity.as_ref(), &volumes) {
+            Ok(Some(identity)) => Some(identity),
+            _ if adopt.is_some() && adopt != state.adopted => None,
+            Ok(None) if !orders::expects_data(paths) => None,
+            Ok(None) => bail!("the volumes have lost their data, and are not served; {REMEDY}"),
+            Err(error) => bail!("{error}, so it is not served; {REMEDY}"),
+        };
+        // A source that restarts during a handover still equals its last copy.
+        let content = identity.as_ref().filter(|_| state.ahead);
+        let identity = Identity {
+            content: content.map_or(Content::Ahead, |identity| identity.content),
+            position: identity
+                .map_or_else(|| Position::start(Id::random()), |found| found.position),
+            volumes: volumes.iter().map(|found| name_hash(&found.name)).collect(),
+        };
+        volume::mark_all(&paths.volumes, &identity)?;
+        store.update(|state| {
+            state.dataset = Some(identity.position.dataset);
+            state.identity = Some(identity.clone());
+            (state.good, state.pending, state.arriving) = (None, None, None);
+            state.ahead = true;
+            state.adopted = adopt.or(state.adopted);
+        })?;
+        Ok(Self {
+            paths: paths.clone(),
+            store,
+            branch: u32::from_ne_bytes(random()?),
+            begun: identity.position.number(),
+            newest_tree: None,
+            identity,
+        })
+    }
+
+    /// Fails if a volume was replaced while this process ran.
+    pub(crate) fn check(&self) -> Result<()> {
+        let volumes = volume::list(&self.paths.volumes)?;
+        match identify(Some(&self.identity), &volumes) {
+            Ok(_) => Ok(()),
+            Err(error) => bail!("{error}, so it is not served; {REMEDY}"),
+        }
+    }
+
+    /// The position to offer, and the number of the next copy.
+    pub(crate) fn begin(&mut self) -> Result<(Position, u64)> {
+        self.check()?;
+        self.begun += 1;
+        Ok((self.identity.position.clone(), self.begun))
+    }
+
+    /// Records a copy in the volumes before its follower may use it, and returns its position.
+    pub(crate) fn finish(&mut self, copy: &Finished) -> Result<Position> {
+        self.check()?;
+        let mut identity = self.identity.clone();
+        let highest = identity.position.number();
+        let is_repeated = self.newest_tree == Some(copy.tree);
+        let number = if is_repeated { highest } else { copy.number };
+        let position = identity.position.at(self.branch, number);
+        if number > highest {
+            (identity.position, identity.content) = (position.clone(), Content::Ahead);
+        }
+        if let Some(time) = copy.last_write.filter(|_| number >= highest) {
+            identity.content = Content::Equal(time);
+        }
+        volume::mark_all(&self.paths.volumes, &identity)?;
+        self.identity = identity.clone();
+        if number > highest {
+            self.newest_tree = Some(copy.tree);
+        }
+        self.store.update(|state| state.identity = Some(identity))?;
+        Ok(position)
+    }
+}
+
+/// The identity that all volumes have; `None` if neither they nor the store know any. Markers are written before the store, so a volume
+/// may be ahead of `stored` but never behind it.
+fn identify(stored: Option<&Identity>, volumes: &[Volume]) -> Result<Option<Identity>> {
+    let markers = volumes.iter().filter_map(|volume| volume.marker.as_ref());
+    let newest = markers.max_by_key(|marker| marker.position.number());
+    let Some(known) = stored.or(newest) else {
+        return Ok(None);
+    };
+    let mut included = volumes
+        .iter()
+        .filter(|volume| known.includes(&volume.name))
+        .peekable();
+    ensure!(
+        included.peek().is_some(),
+        "no claim is one that had the data"
+    );
+    let mut identity = known;
+    for volume in included {
+        let marker = check(volume, known)?;
+        if marker.position.continues(&identity.position) {
+            identity = marker;
+        }
+    }
+    Ok(Some(identity.clone()))
+}
+
+fn check<'a>(volume: &'a Volume, known: &Identity) -> Result<&'a Identity> {
+    let name = volume.name.display();
+    let marker = volume
+        .marker
+        .as_ref()
+        .with_context(|| format!("the volume of claim '{name}' was replaced"))?;
+    ensure!(
+        marker.content != Content::Partial,
+        "the volume of claim '{name}' holds a partial copy"
+    );
+    ensure!(
+        marker.position.continues(&known.position),
+        "the volume of claim '{name}' holds older or other data"
+    );
+    Ok(marker)
+}
+
+/// Fails unless a primary has taken over the very volumes that are mounted here. It writes nothing.
+pub(crate) fn check_served(paths: &Paths) -> Result<()> {
+    let state = state::load(&paths.store)?;
+    let stored = state.identity.filter(|_| state.ahead);
+    let stored = stored.context("the mover has not taken over the volumes")?;
+    let volumes = volume::list(&paths.volumes)?;
+    volumes
+        .iter()
+        .try_for_each(|volume| check(volume, &stored).map(drop))
+}
