@@ -32,7 +32,7 @@ pub use active::Elector;
 pub use answers::{Answers, AnswersKept, answers};
 pub(crate) use backlog::Backlog;
 pub use call::{CALL_TIMEOUT, bounded};
-pub(crate) use call::{applying, creating, merging, optional};
+pub(crate) use call::{applying, creating, merging};
 pub(crate) use changes::changes;
 pub use client::connect;
 pub(crate) use client::watching;
@@ -41,3 +41,9 @@ pub(crate) use events::publish_event;
 pub(crate) use failures::Failures;
 pub use local::Local;
 pub(crate) use restart::restarting;
+
+// The paths of earlier releases.
+#[doc(hidden)]
+pub use crate::environment::{Clock, Entropy};
+#[doc(hidden)]
+pub use call::optional;

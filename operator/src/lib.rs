@@ -35,6 +35,7 @@ pub mod observe;
 pub mod ops;
 pub mod peer;
 pub mod realize;
+mod released;
 pub mod replicate;
 pub mod report;
 pub mod run;
@@ -43,3 +44,10 @@ mod services;
 pub mod settings;
 pub mod uplink;
 pub mod voter;
+
+// The paths of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    ops::notify,
+    released::{admin, local, metrics, telemetry},
+};

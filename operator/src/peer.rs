@@ -50,3 +50,7 @@ pub use credentials::Credentials;
 pub use network::{BoxedStream, Listener, Network, TcpNetwork};
 pub use refusals::Refusals;
 pub use server::{MAX_STRANGER_MESSAGE_BYTES, Services, serve};
+
+// The paths of earlier releases.
+#[doc(hidden)]
+pub use address::MalformedPeer;

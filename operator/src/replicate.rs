@@ -61,3 +61,7 @@ pub mod witness;
 
 #[cfg(test)]
 mod tests;
+
+// The paths of earlier releases.
+#[doc(hidden)]
+pub use crate::{released::seat, uplink};

@@ -24,7 +24,7 @@ use tracing::{info, warn};
 use crate::{
     cluster::{self, Answers, Elector},
     enter::{self, KeyStore, SharedIdentity, enter, recover},
-    environment::{Clock, Environment},
+    environment::Clock,
     identity::{self, KeptMembership},
     names::{self, Catalog, NameServer},
     ops::{
@@ -40,6 +40,10 @@ use crate::{
     uplink::{self, LocalVoter, Uplink, UplinkMetrics, UplinkSettings},
     voter::{SeatKeeper, VoterMetrics},
 };
+
+// The paths of earlier releases.
+#[doc(hidden)]
+pub use crate::environment::Environment;
 
 /// How long tasks may take to end. A leader transfers its leadership first, which takes at most two seconds.
 const STOP_WITHIN: Duration = Duration::from_secs(5);

@@ -72,10 +72,9 @@ impl Crate {
             if module == ["lib"] || module == ["main"] {
                 module.clear();
             }
-            if !module
-                .iter()
-                .any(|it| it.ends_with("tests") || it == "fixture" || it == "testing")
-            {
+            if !module.iter().any(|it| {
+                it.ends_with("tests") || it == "fixture" || it == "testing" || it == "released"
+            }) {
                 found.add(module, &fs::read_to_string(&file).unwrap());
             }
         }
@@ -88,7 +87,12 @@ impl Crate {
             .lines()
             .map(|it| it.split("//").next().unwrap())
             .collect();
+        // A hidden re-export keeps the path of an earlier release, and no module imports through it.
         let text = lines.join("\n");
+        let mut parts = text.split("#[doc(hidden)]\npub use ");
+        let first = parts.next().unwrap_or_default();
+        let rest = parts.map(|part| part.split_once(';').map_or("", |(_, rest)| rest));
+        let text: String = [first].into_iter().chain(rest).collect();
         let mut paths = Vec::new();
         for (keyword, depth) in [
             ("crate::", 0),

@@ -51,3 +51,8 @@ pub mod level {
 pub mod voucher {
     pub use crate::{known_owners::KnownOwners, ledger::voucher::*};
 }
+
+#[doc(hidden)]
+pub mod summary {
+    pub use crate::slice::HostState;
+}

@@ -49,7 +49,7 @@ pub async fn bounded<T>(
 }
 
 /// [`bounded`], with `None` if the object does not exist.
-pub(crate) async fn optional<T>(
+pub async fn optional<T>(
     call: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<Option<T>, CallError> {
     match bounded(call).await {

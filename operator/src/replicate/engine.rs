@@ -7,7 +7,9 @@ use hanse_core::{command::SignedCommand, election::LEADER_LEASE, id::PublicKey, 
 use openraft::{Config, SnapshotPolicy};
 use serde::{Deserialize, Serialize};
 
-use super::runtime::Runtime;
+// The paths of earlier releases.
+#[doc(hidden)]
+pub use super::{machine::Raft, runtime::Runtime};
 
 openraft::declare_raft_types!(
     /// The engine as Hanse uses it.

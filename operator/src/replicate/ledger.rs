@@ -31,7 +31,7 @@ use super::{
     elections::{self, Elections},
     engine::{self, VoterNode},
     fingerprints::Fingerprints,
-    leadership::{self, Leadership},
+    leadership,
     log_store::LogStore,
     machine::{Machine, Raft, SharedState},
     mark::Mark,
@@ -45,6 +45,10 @@ use crate::{
     environment::{Clock, Directory},
     peer::proto::raft::raft_server::RaftServer,
 };
+
+// The paths of earlier releases.
+#[doc(hidden)]
+pub use super::leadership::Leadership;
 
 /// How long a leader that shuts down waits for another to take over. A handover is an election without its timeout: a
 /// few round trips.

@@ -14,7 +14,11 @@ use redb::{
     TableDefinition, WriteTransaction,
 };
 
-use crate::environment::{Directory, blocking};
+use crate::environment::blocking;
+
+// The paths of earlier releases.
+#[doc(hidden)]
+pub use crate::environment::{Directory, Disk};
 
 /// Pages kept in memory per file: the end of the log, which followers still need. The state is in memory anyway.
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
