@@ -159,7 +159,7 @@ impl<K: Ord + Clone> Agenda<K> {
             self.call_due(&mut later);
             for key in self.take(limit, &busy) {
                 busy.insert(key.clone());
-                let round = round(key.clone());
+                let round = Box::pin(round(key.clone()));
                 running.push(async move { (key, round.await) });
             }
             let wake = later.values().filter_map(|later| later.at).min();

@@ -68,7 +68,10 @@ async fn in_turns(
             turn.stop.cancel();
         };
         let ending = member.stop.run_until_cancelled(ending);
-        tokio::join!(live(&turn, client.clone(), metrics.clone()), ending);
+        tokio::join!(
+            Box::pin(live(&turn, client.clone(), metrics.clone())),
+            ending
+        );
         // What this operator knew of the cluster is no news any more.
         member.uplink.report(Reports::default());
         member.uplink.report_capacity(OwnCapacity::NotMeasured);
@@ -135,13 +138,18 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
     let webhook = url
         .and_then(|url| Webhook::new(url, key, clock))
         .map(|it| it.following(credentials.clone()));
+    // Each level of nested futures copies its children through its own stack frame, so the large futures are boxed.
     tokio::join!(
-        local.keep(&cluster, stop),
+        Box::pin(local.keep(&cluster, stop)),
         stop.run_until_cancelled(Box::pin(keys.rotate(uplink, &local.federations))),
-        observe::run(&cluster, uplink, &local, &sender, &problems, given, stop),
+        Box::pin(observe::run(
+            &cluster, uplink, &local, &sender, &problems, given, stop
+        )),
         observe::report_capacity(&cluster.client, uplink, settings.capacity, stop),
-        realize::run(&cluster, uplink, &terms, membership, metrics, stop),
-        report::run(&cluster, uplink, &reported, stop),
+        Box::pin(realize::run(
+            &cluster, uplink, &terms, membership, metrics, stop
+        )),
+        Box::pin(report::run(&cluster, uplink, &reported, stop)),
         stop.run_until_cancelled(Box::pin(names::publish_zones(
             uplink,
             &settings.name,
