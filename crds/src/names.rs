@@ -117,6 +117,10 @@ pub const SHAREABLE_LABEL: &str = "hanse.dev/shareable";
 /// Annotation on the `Federation`: asks the operator to replace the key that it names.
 pub const ROTATE_KEY_ANNOTATION: &str = "hanse.dev/rotate-key";
 
+/// Annotation on a workload with `spec.data`: a decision of `kubectl hanse promote`, `accept-loss` or `resync`, in JSON. The operator
+/// removes it, or replaces it by [`VOTE_REJECTED`] and the reason.
+pub const DATA_REQUEST_ANNOTATION: &str = "hanse.dev/data-request";
+
 /// Between the verb and the owner in the name of an annotation on the `Federation` that casts a vote: `expel.hanse.dev/OWNER`. The
 /// value is [`TRUE`], or for `readmit` the sponsor.
 pub const VOTE_INFIX: &str = ".hanse.dev/";

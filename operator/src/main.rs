@@ -55,6 +55,7 @@ async fn act(action: Action) -> anyhow::Result<()> {
         Action::Fence(arguments) => fence(arguments).await,
         Action::Gateway(arguments) => serve_gateway(arguments).await,
         Action::Mover(arguments) => move_volumes(arguments).await,
+        Action::AwaitVolumes(paths) => await_volumes(paths).await,
         Action::Backup(volume) => back_up(volume).await,
         Action::Restore(volume) => restore(&volume),
         Action::Ready { addresses } => probe::await_ready(&addresses).await,
@@ -99,15 +100,29 @@ async fn fence(arguments: FenceArguments) -> anyhow::Result<()> {
 }
 
 /// Runs a mover until it is asked to stop. It may end at any point of a copy.
-#[expect(clippy::disallowed_methods, reason = "the simulator runs no mover")]
 async fn move_volumes(arguments: hanse_mover::Arguments) -> anyhow::Result<()> {
+    let ended = until_stopped(move || hanse_mover::run(arguments)).await?;
+    ended.unwrap_or(Ok(()))
+}
+
+/// Fails if it is stopped first, so that the application's containers do not start.
+async fn await_volumes(paths: hanse_mover::Paths) -> anyhow::Result<()> {
+    let ended = until_stopped(move || hanse_mover::await_volumes(&paths)).await?;
+    ended.context("stopped before the mover had checked the volumes")
+}
+
+/// The result of blocking work of the mover; `None` if the process is asked to stop first.
+#[expect(clippy::disallowed_methods, reason = "the simulator runs no mover")]
+async fn until_stopped<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> anyhow::Result<Option<T>> {
     telemetry::init(LogFormat::Text)?;
     let (result, ended) = tokio::sync::oneshot::channel();
     // The runtime would wait for a blocking task of its own before the process ends.
-    std::thread::spawn(move || result.send(hanse_mover::run(arguments)));
+    std::thread::spawn(move || result.send(work()));
     tokio::select! {
-        ended = ended => ended.context("the mover has panicked")?,
-        () = stop_requested() => Ok(()),
+        ended = ended => ended.map(Some).context("the mover has panicked"),
+        () = stop_requested() => Ok(None),
     }
 }
 

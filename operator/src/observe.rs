@@ -3,6 +3,7 @@
 //! | module | watches | proposes |
 //! |---|---|---|
 //! | [`workloads`] | `FederatedWorkload`s of all namespaces | `PutWorkload`, `RemoveWorkload` |
+//! | [`data_requests`] | the same, with the annotation `hanse.dev/data-request` | `DecideData` |
 //! | [`member`] | this cluster's own `Member` | `Describe` |
 //! | [`hosting_policy`] | `HostingPolicy`s | `PublishGrants` |
 //! | [`definitions`] | definitions of custom kinds | nothing: they say which of them scale |
@@ -50,6 +51,7 @@ mod capacity;
 mod checkup;
 mod convert;
 mod copy;
+mod data_requests;
 mod definitions;
 mod edit;
 mod editable;
@@ -84,6 +86,12 @@ pub use problems::{Accepted, Notes, Problem, Problems};
 pub use readers::CircleReaders;
 pub use terms::{Publication, Terms, TermsSender, terms};
 pub(crate) use workloads::object_key;
+
+// The paths of earlier releases.
+#[doc(hidden)]
+pub use self::{problems::Problem as Fault, terms::TermsSender as TermsKept};
+#[doc(hidden)]
+pub type Faults = Problems<WorkloadKey>;
 
 /// What is known of all observed objects: their problems, and what the ledger has of them.
 #[derive(Debug, Clone, Default)]
@@ -151,8 +159,13 @@ pub async fn run(
             &problems.readers
         ))),
         Box::pin(motions::run(cluster, uplink, &local.federations, stop)),
+        stop.run_until_cancelled(Box::pin(data_requests::run(
+            cluster,
+            uplink,
+            &local.workloads
+        ))),
         definitions.keep(&cluster.client, stop),
-        workloads::run(
+        Box::pin(workloads::run(
             cluster,
             uplink,
             &local.workloads,
@@ -160,15 +173,22 @@ pub async fn run(
             &sealing,
             (problems, given.membership),
             stop
-        ),
-        own.run(stop),
+        )),
+        Box::pin(own.run(stop)),
         kinds::run(&cluster.client, uplink, &definitions, stop),
         stop.run_until_cancelled(rights::run(&cluster.client, uplink, definitions.changes())),
         hosting_policy::run(uplink, &local.policies, terms, stop),
         revocation::run(uplink, &local.members, &problems.members, stop),
         timings::run(cluster, uplink, &local.federations, &problems.timings, stop),
-        invitations::run(cluster, uplink, stop),
+        Box::pin(invitations::run(cluster, uplink, stop)),
         Box::pin(inspections::run(cluster, uplink, stop)),
-        questions::run(cluster, uplink, given.peers, &definitions, &sealing, stop),
+        Box::pin(questions::run(
+            cluster,
+            uplink,
+            given.peers,
+            &definitions,
+            &sealing,
+            stop
+        )),
     );
 }

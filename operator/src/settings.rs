@@ -46,6 +46,8 @@ pub enum Action {
     Gateway(gateway::GatewayArguments),
     /// Copy the volumes of a workload between members.
     Mover(hanse_mover::Arguments),
+    /// Wait until the mover has checked the volumes of this pod. It runs as an init container.
+    AwaitVolumes(hanse_mover::Paths),
     /// Write a backup of the ledger to standard output while the operator runs. It contains all user data, including Secrets: encrypt it.
     Backup(VolumeArguments),
     /// Restore a backup from standard input to a member's volume, if no replica of the ledger is left anywhere.

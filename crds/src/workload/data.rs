@@ -24,12 +24,12 @@ pub struct DataRules {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6), regex(pattern = DURATION))]
     pub max_loss: Option<String>,
-    /// The `status.data.epoch` of a lost primary that a copy of any age may replace. `kubectl hanse accept-loss` sets it.
+    /// The `status.data.epoch` of a lost primary that a copy of any age may replace. Prefer `kubectl hanse accept-loss`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub accept_loss: Option<i64>,
     /// Members whose copy is to be deleted and recreated, each with the `epoch` of that copy in `status.data.copies`. At
-    /// most 32. `kubectl hanse resync` sets it.
+    /// most 32. Prefer `kubectl hanse resync`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::epoch_by_member")]
     pub resync: BTreeMap<String, i64>,
@@ -73,7 +73,7 @@ pub struct CopyStatus {
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub member: String,
     /// `Pending`: the first copy is not complete. `Current`: the lag is within `maxLoss`. `Behind`: the lag exceeds `maxLoss`. `Diverged`:
-    /// the data of a former primary, kept until `kubectl hanse resync`. `Lost`: the member's lease has expired.
+    /// it may have writes that the primary lacks, and is kept until `kubectl hanse resync`. `Lost`: the member's lease has expired.
     pub state: CopyState,
     /// The epoch at which the member got this role.
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
@@ -100,7 +100,7 @@ pub enum CopyState {
     Current,
     /// Its lag is above `maxLoss`.
     Behind,
-    /// The data of a former primary.
+    /// It may have writes that the primary lacks.
     Diverged,
     /// The member's lease has ended.
     Lost,

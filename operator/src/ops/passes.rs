@@ -112,6 +112,7 @@ mod tests {
                 completed: BTreeMap::new(),
                 failed: BTreeMap::new(),
                 role: None,
+                orders: hanse_core::data::Orders::default(),
             };
             let mut slice = slice("acme", "acme-1", 20);
             slice.placements.insert(web(), Arc::new(placement));

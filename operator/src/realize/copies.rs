@@ -14,8 +14,11 @@ use super::verify::Verified;
 /// Shorter than the time after which `PostgreSQL` forgets the last message of a lost primary.
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
-/// During a handover, in which the application takes no writes.
+/// During a handover or a promotion, in which the application takes no writes.
 pub(super) const POLL_IN_HANDOVER: Duration = Duration::from_millis(250);
+
+/// A pod that answers slowly gets as long again for its own work, up to half of the smallest `maxLoss`.
+const MAX_REST: Duration = Duration::from_secs(5);
 
 /// A copy that only got newer is reported this often: each report rewrites a status.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
@@ -23,11 +26,18 @@ const REPORT_EVERY: Duration = Duration::from_secs(5);
 /// Polls that fail in a row before the report says so: a pod may just be restarting.
 const FAILURES_TO_REPORT: u32 = 3;
 
-/// The sources and followers in this member.
+/// The primaries, sources and followers in this member.
 #[derive(Default)]
 pub(super) struct Copies {
     pub(super) watched: Mutex<BTreeMap<WorkloadKey, Watched>>,
     pub(super) added: Notify,
+    pub(super) unschedulable_since: Mutex<BTreeMap<WorkloadKey, Unschedulable>>,
+}
+
+/// Since when an application has no node, and whether its mover is away for it.
+pub(super) struct Unschedulable {
+    pub(super) since: Instant,
+    pub(super) is_away: bool,
 }
 
 /// The pod to poll, and the rules for its answers.
@@ -43,12 +53,18 @@ pub(super) struct Target {
 
 pub(super) struct Watched {
     pub(super) target: Target,
-    /// When it got its role. A copy that is newer than a handover has all writes.
+    /// When it got its role.
     since: Instant,
-    pub(super) address: Option<IpAddr>,
-    pub(super) due: Instant,
+    address: Option<IpAddr>,
+    due: Instant,
+    /// A pod gets one request at a time.
+    pub(super) is_asked: bool,
+    /// Whether the placement's objects are ready.
+    is_ready: bool,
     failures: u32,
     refuses_writes: bool,
+    /// The start of a poll, and the age of the copy then. A step of the wall clock changes neither.
+    age: Option<(Instant, Duration)>,
     copy: CopyReport,
     reported: (CopyReport, Instant),
 }
@@ -61,14 +77,14 @@ pub(super) struct Polled {
 }
 
 impl Target {
-    /// `None` unless this member follows, or has to confirm that its database is demoted.
+    /// `None` for a mover that has nothing to tell in its role.
     pub(super) fn of(verified: &Verified<'_>) -> Option<Self> {
         let (spec, placement) = (verified.spec(), verified.placement());
         let (driver, role) = (spec.driver()?, placement.role?);
         let is_polled = match role {
             Role::Follower { .. } => true,
-            Role::Source => driver.probe.writable.is_some(),
-            Role::Primary | Role::Diverged => false,
+            Role::Primary => !verified.is_idle(),
+            Role::Source | Role::Diverged => driver.probe.writable.is_some(),
         };
         let (_, labels) = (driver.endpoint)(spec, verified.key());
         let labels = labels.as_object()?.iter();
@@ -91,6 +107,11 @@ impl Target {
             Role::Primary | Role::Source | Role::Diverged => None,
         }
     }
+
+    /// Whether the pod is a primary's mover, which has something to tell only while it is not ready.
+    pub(super) fn is_serving_mover(&self) -> bool {
+        self.role == Role::Primary && self.probe.writable.is_none()
+    }
 }
 
 impl Watched {
@@ -101,16 +122,45 @@ impl Watched {
             since: now,
             address: None,
             due: now,
+            is_asked: false,
+            is_ready: true,
             failures: 0,
             refuses_writes: false,
+            age: None,
             copy: CopyReport::default(),
             reported: (CopyReport::default(), now),
         }
     }
 
-    pub(super) fn awaits_last_writes(&self) -> bool {
+    pub(super) fn is_due(&self) -> bool {
+        let has_stopped = self.target.role == Role::Diverged && self.refuses_writes;
+        let is_well =
+            self.target.is_serving_mover() && self.is_ready && self.copy.problem.is_none();
+        !self.is_asked && !has_stopped && !is_well && self.due <= Instant::now()
+    }
+
+    /// The handover whose last writes it may still lack. The leader compares a position in a log with the source's.
+    pub(super) fn awaited_handover(&self) -> Option<Epoch> {
+        let has_position = self.target.probe.position.is_some();
         let handover = self.target.handover();
-        handover.is_some() && self.copy.complete_for != handover
+        handover.filter(|_| has_position || self.copy.complete_for != handover)
+    }
+
+    /// The primary of a database may change within this cluster, and only that pod can tell whether writes have ended.
+    pub(super) fn trusted_address(&self) -> Option<IpAddr> {
+        self.address.filter(|_| match self.target.role {
+            Role::Follower { .. } => true,
+            Role::Primary => !self.refuses_writes && !self.target.is_serving_mover(),
+            Role::Source | Role::Diverged => false,
+        })
+    }
+
+    fn hurries(&self) -> bool {
+        match self.target.role {
+            Role::Primary => self.refuses_writes,
+            Role::Source | Role::Diverged => !self.refuses_writes,
+            Role::Follower { .. } => self.awaited_handover().is_some(),
+        }
     }
 
     /// Returns whether the workload needs a round.
@@ -119,63 +169,106 @@ impl Watched {
         match polled.answer {
             Ok((address, sample)) => {
                 (self.address, self.failures) = (Some(address), 0);
-                self.note_sample(sample, polled.began, polled.began_ms);
+                self.note_sample(sample, polled.began);
             }
-            Err(error) => {
-                (self.address, self.failures) = (None, self.failures.saturating_add(1));
-                if self.failures >= FAILURES_TO_REPORT && self.copy.as_of_ms.is_some() {
-                    self.copy.problem = Some(error);
-                }
-            }
+            Err(error) => self.note_failure(error),
         }
-        let lag = |as_of| Duration::from_millis(polled.began_ms.saturating_sub(as_of));
-        self.copy.is_current = self
-            .copy
-            .as_of_ms
-            .is_some_and(|it| lag(it) <= self.target.max_loss);
-        let is_demoting = self.target.role == Role::Source && !self.refuses_writes;
-        let hurries = is_demoting || self.awaits_last_writes();
+        let age = self.age_at(polled.began).map(|age| age.as_millis());
+        self.copy.as_of_ms = age.map(|age| {
+            polled
+                .began_ms
+                .saturating_sub(age.try_into().unwrap_or(u64::MAX))
+        });
+        let took = polled.began.elapsed();
+        self.is_asked = false;
         self.due = polled.began
-            + if hurries {
+            + if self.hurries() {
                 POLL_IN_HANDOVER
             } else {
-                POLL_EVERY
+                POLL_EVERY.max(took + took.min(MAX_REST))
             };
-        self.report() || refused_writes != self.refuses_writes
+        self.report(polled.began + took) || refused_writes != self.refuses_writes
     }
 
-    fn note_sample(&mut self, sample: Sample, began: Instant, began_ms: u64) {
+    fn note_failure(&mut self, error: String) {
+        (self.address, self.failures) = (None, self.failures.saturating_add(1));
+        if self.failures < FAILURES_TO_REPORT {
+            return;
+        }
+        match self.target.role {
+            // The fence has ended its database.
+            Role::Diverged => self.refuses_writes = true,
+            Role::Primary if !self.is_ready => {
+                let remedy = "if it has lost its data, start a copy with `kubectl hanse promote`";
+                self.copy.problem = Some(format!("{error}; {remedy}"));
+            }
+            Role::Follower { .. } if self.age.is_some() || self.copy.is_busy => {
+                (self.copy.problem, self.copy.is_busy) = (Some(error), false);
+            }
+            Role::Primary | Role::Source | Role::Follower { .. } => {}
+        }
+    }
+
+    fn age_at(&self, now: Instant) -> Option<Duration> {
+        let (then, age) = self.age?;
+        Some(age.saturating_add(now.saturating_duration_since(then)))
+    }
+
+    fn note_sample(&mut self, sample: Sample, began: Instant) {
         self.refuses_writes = sample.is_writable == Some(false);
         self.copy.problem = sample.problem;
         self.copy.position = sample.position;
-        let Some(age) = sample.age else {
-            if self.target.probe.always_knows_age {
-                (self.copy.as_of_ms, self.copy.complete_for) = (None, None);
+        // A database that has lost its source names the timeline of its last restart point.
+        self.copy.timeline = self.copy.timeline.max(sample.timeline);
+        self.copy.refuses_primary = sample.refuses_primary;
+        self.copy.is_busy = sample.is_busy;
+        match self.target.role {
+            Role::Source => {
+                self.copy.complete_for = self.refuses_writes.then_some(self.target.epoch);
             }
-            return;
-        };
-        let as_of_ms = began_ms.saturating_sub(age.as_millis().try_into().unwrap_or(u64::MAX));
-        self.copy.as_of_ms = self.copy.as_of_ms.max(Some(as_of_ms));
-        if began.saturating_duration_since(self.since) > age {
-            self.copy.complete_for = self.target.handover();
+            Role::Primary | Role::Diverged => {}
+            Role::Follower { handover } if self.target.probe.always_knows_age => {
+                self.age = sample.age.map(|age| (began, age));
+                self.copy.complete_for = handover.filter(|_| sample.handover == handover);
+            }
+            Role::Follower { handover } => {
+                let known = self.age_at(began);
+                let is_newer = |age: &Duration| {
+                    known.is_none_or(|known| *age < known && !sample.is_disconnected)
+                };
+                if let Some(age) = sample.age.filter(is_newer) {
+                    self.age = Some((began, age));
+                }
+                // This counts only with a leader or a source of an earlier release, which know no last position.
+                if self
+                    .age_at(began)
+                    .is_some_and(|age| age < began - self.since)
+                {
+                    self.copy.complete_for = handover;
+                }
+            }
         }
     }
 
-    /// Takes the copy's state into its report, if that is due.
-    fn report(&mut self) -> bool {
+    /// Takes the copy's state at `now` into its report, if that is due.
+    pub(super) fn report(&mut self, now: Instant) -> bool {
+        self.copy.is_current = self
+            .age_at(now)
+            .is_some_and(|age| age <= self.target.max_loss);
         let (last, at) = &self.reported;
-        let state = |it: &CopyReport| {
-            (
-                it.as_of_ms.is_some(),
-                it.is_current,
-                it.complete_for,
-                it.problem.clone(),
-            )
+        let state = |copy: &CopyReport| CopyReport {
+            as_of_ms: copy.as_of_ms.map(|_| 0),
+            position: 0,
+            ..copy.clone()
         };
         // The time of one copy varies by milliseconds from poll to poll.
-        let seconds = |it: &CopyReport| it.as_of_ms.map(|ms| ms / 1_000);
-        let is_newer = seconds(last) != seconds(&self.copy) || last.position != self.copy.position;
-        let is_due = state(last) != state(&self.copy) || is_newer && at.elapsed() >= REPORT_EVERY;
+        let seconds = |copy: &CopyReport| copy.as_of_ms.map(|ms| ms / 1_000);
+        let has_moved = last.position != self.copy.position;
+        let is_newer = has_moved || seconds(last) != seconds(&self.copy);
+        let is_awaited = self.target.handover().is_some() || self.target.role == Role::Source;
+        let is_due = state(last) != state(&self.copy)
+            || has_moved && is_awaited
+            || is_newer && at.elapsed() >= REPORT_EVERY;
         if is_due {
             self.reported = (self.copy.clone(), Instant::now());
         }
@@ -191,78 +284,67 @@ impl Copies {
             all.remove(key);
             return;
         };
-        match all
-            .get_mut(key)
-            .filter(|it| it.target.epoch == target.epoch)
-        {
-            Some(watched) => {
+        match all.get_mut(key) {
+            Some(watched) if watched.target.epoch == target.epoch => {
                 if watched.target.role != target.role {
                     (watched.since, watched.due) = (Instant::now(), Instant::now());
+                    watched.failures = 0;
                 }
                 watched.target = target;
             }
-            None => drop(all.insert(key.clone(), Watched::new(target))),
+            before => {
+                // A replica refuses writes until its promotion is over.
+                let was_replica = before.is_some_and(|watched| watched.refuses_writes);
+                let mut watched = Watched::new(target);
+                watched.refuses_writes = was_replica && watched.target.role == Role::Primary;
+                all.insert(key.clone(), watched);
+            }
         }
         self.added.notify_one();
     }
 
-    /// The report of a follower at this epoch.
-    pub(super) fn report(&self, key: &WorkloadKey, epoch: Epoch) -> Option<Box<CopyReport>> {
-        let all = self.watched.lock();
-        let watched = all.get(key).filter(|it| it.target.epoch == epoch)?;
-        (watched.target.role != Role::Source).then(|| watched.reported.0.clone().into())
+    pub(super) fn note_readiness(&self, key: &WorkloadKey, is_ready: bool) {
+        if let Some(watched) = self.watched.lock().get_mut(key) {
+            watched.is_ready = is_ready;
+            if is_ready && watched.target.role == Role::Primary && watched.failures > 0 {
+                watched.copy.problem = None;
+                watched.report(Instant::now());
+            }
+        }
     }
 
-    /// Whether the pod of a demoted source has not yet said that it refuses writes.
+    /// The report at this epoch.
+    pub(super) fn report(&self, key: &WorkloadKey, epoch: Epoch) -> Option<Box<CopyReport>> {
+        let all = self.watched.lock();
+        let watched = all.get(key).filter(|found| found.target.epoch == epoch)?;
+        let (report, _) = &watched.reported;
+        let is_follower = matches!(watched.target.role, Role::Follower { .. });
+        (is_follower || *report != CopyReport::default()).then(|| report.clone().into())
+    }
+
+    /// Why the primary of this epoch takes no writes, as far as its pod has said.
+    pub(super) fn why_unwritable(&self, key: &WorkloadKey, epoch: Epoch) -> Option<String> {
+        let all = self.watched.lock();
+        let watched = all.get(key)?;
+        if watched.target.epoch != epoch || watched.target.role != Role::Primary {
+            return None;
+        }
+        if watched.refuses_writes {
+            return Some("its database takes no writes yet".to_owned());
+        }
+        watched
+            .copy
+            .problem
+            .clone()
+            .filter(|_| watched.failures == 0)
+    }
+
+    /// Whether the pod of a former primary has not yet said that it refuses writes.
     pub(super) fn may_take_writes(&self, key: &WorkloadKey) -> bool {
         let all = self.watched.lock();
-        all.get(key).is_some_and(|it| !it.refuses_writes)
+        all.get(key).is_some_and(|watched| !watched.refuses_writes)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use hanse_core::workload::DataDriver;
-
-    use super::*;
-
-    fn follower(handover: Option<Epoch>) -> Watched {
-        Watched::new(Target {
-            epoch: Epoch(1),
-            role: Role::Follower { handover },
-            probe: &DataDriver::CloudNativePG.declaration().probe,
-            namespace: String::new(),
-            selector: String::new(),
-            max_loss: Duration::from_secs(30),
-        })
-    }
-
-    /// The report after a poll `second`s after the role began, at which the copy had this age.
-    fn poll(watched: &mut Watched, second: u64, age: Option<u64>) -> CopyReport {
-        let sample = Sample {
-            age: age.map(Duration::from_secs),
-            ..Sample::default()
-        };
-        watched.note(Polled {
-            began: watched.since + Duration::from_secs(second),
-            began_ms: 100_000 + second * 1_000,
-            answer: Ok(([10, 0, 0, 1].into(), sample)),
-        });
-        watched.reported.0.clone()
-    }
-
-    #[tokio::test]
-    async fn only_a_copy_begun_after_the_handover_is_complete() {
-        let mut watched = follower(Some(Epoch(9)));
-        assert_eq!(poll(&mut watched, 2, Some(3)).complete_for, None);
-        assert_eq!(poll(&mut watched, 4, Some(3)).complete_for, Some(Epoch(9)));
-    }
-
-    #[tokio::test]
-    async fn a_copy_keeps_its_time_and_falls_behind_when_its_source_is_gone() {
-        let mut watched = follower(None);
-        assert!(poll(&mut watched, 2, Some(1)).is_current);
-        let late = poll(&mut watched, 32, None);
-        assert_eq!((late.as_of_ms, late.is_current), (Some(101_000), false));
-    }
-}
+mod tests;

@@ -5,10 +5,10 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, stream::FuturesUnordered};
 use hanse_core::{
-    data::{Role, Sample},
-    id::WorkloadKey,
+    data::Sample,
+    id::{Epoch, WorkloadKey},
 };
 use kube::api::ListParams;
 use reqwest::{Method, redirect::Policy};
@@ -21,7 +21,9 @@ use super::{
 };
 use crate::environment::PodAccess;
 
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+/// A database works on a request that was given up, so a short timeout would pile requests up in a pod that lacks CPU.
+const ANSWER_WITHIN: Duration = Duration::from_mins(1);
+const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 const MAX_METRICS_BYTES: usize = 4 << 20;
 const POLLS_AT_ONCE: usize = 32;
 
@@ -29,8 +31,10 @@ const POLLS_AT_ONCE: usize = 32;
 struct Poll {
     key: WorkloadKey,
     target: Target,
+    /// The pod that answered last, if it need not be looked up again.
     address: Option<IpAddr>,
-    wants_copy: bool,
+    /// The handover whose last copy is missing.
+    handover: Option<Epoch>,
 }
 
 impl Host {
@@ -43,33 +47,45 @@ impl Host {
             .redirect(Policy::none())
             .no_proxy()
             .pool_max_idle_per_host(0)
+            .connect_timeout(CONNECT_WITHIN)
             .timeout(ANSWER_WITHIN);
         let http = match builder.tls_certs_only([]).build() {
             Ok(http) => http,
             Err(error) => return warn!(%error, "cannot poll the copies of data"),
         };
+        // A slow pod delays no poll of another pod.
+        let mut polls = FuturesUnordered::new();
         loop {
-            stream::iter(self.due_polls())
-                .for_each_concurrent(POLLS_AT_ONCE, |poll| self.poll(&http, poll))
-                .await;
-            if self.copies.watched.lock().is_empty() {
+            let due = self.due_polls(POLLS_AT_ONCE - polls.len());
+            polls.extend(due.into_iter().map(|poll| self.poll(&http, poll)));
+            if polls.is_empty() && self.copies.watched.lock().is_empty() {
                 self.copies.added.notified().await;
-            } else {
-                sleep(POLL_IN_HANDOVER / 2).await;
+            }
+            tokio::select! {
+                Some(()) = polls.next() => {}
+                () = sleep(POLL_IN_HANDOVER / 2) => {}
             }
         }
     }
 
-    fn due_polls(&self) -> Vec<Poll> {
-        let all = self.copies.watched.lock();
-        let due = all.iter().filter(|(_, it)| it.due <= Instant::now());
-        due.map(|(key, it)| Poll {
-            key: key.clone(),
-            target: it.target.clone(),
-            address: it.address,
-            wants_copy: it.awaits_last_writes(),
-        })
-        .collect()
+    /// Begins at most `room` polls. A copy also falls behind while its pod does not answer.
+    fn due_polls(&self, room: usize) -> Vec<Poll> {
+        let mut polls = Vec::new();
+        for (key, watched) in self.copies.watched.lock().iter_mut() {
+            if watched.is_asked && watched.report(Instant::now()) {
+                self.agenda.mark(key.clone());
+            }
+            if polls.len() < room && watched.is_due() {
+                watched.is_asked = true;
+                polls.push(Poll {
+                    key: key.clone(),
+                    target: watched.target.clone(),
+                    address: watched.trusted_address(),
+                    handover: watched.awaited_handover(),
+                });
+            }
+        }
+        polls
     }
 
     async fn poll(&self, http: &reqwest::Client, poll: Poll) {
@@ -79,10 +95,11 @@ impl Host {
             answer: self.ask_pod(http, &poll).await,
         };
         let mut all = self.copies.watched.lock();
-        let watched = all
-            .get_mut(&poll.key)
-            .filter(|it| it.target.epoch == poll.target.epoch);
-        if watched.is_some_and(|it| it.note(polled)) {
+        let watched = all.get_mut(&poll.key);
+        let Some(watched) = watched.filter(|found| found.target.epoch == poll.target.epoch) else {
+            return;
+        };
+        if watched.note(polled) {
             self.agenda.mark(poll.key);
         }
     }
@@ -93,15 +110,17 @@ impl Host {
         poll: &Poll,
     ) -> Result<(IpAddr, Sample), String> {
         let probe = poll.target.probe;
-        // The primary of a database may change within this cluster, and only that pod can tell whether writes have ended.
-        let address = match poll.address.filter(|_| poll.target.role != Role::Source) {
-            Some(address) => address,
-            None => self.pod_address(&poll.target).await?,
+        let (address, is_ready) = match poll.address {
+            Some(address) => (address, false),
+            None => self.find_pod(&poll.target).await?,
         };
+        if is_ready && poll.target.is_serving_mover() {
+            return Ok((address, Sample::default()));
+        }
         let pod = SocketAddr::new(address, probe.port);
-        if let Some(path) = probe.copy_now.filter(|_| poll.wants_copy) {
-            self.request(http, Method::POST, &format!("http://{pod}{path}"))
-                .await;
+        if let Some((path, epoch)) = probe.copy_now.zip(poll.handover) {
+            let url = format!("http://{pod}{path}?handover={}", epoch.0);
+            self.request(http, Method::POST, &url).await;
         }
         let metrics = self
             .request(http, Method::GET, &format!("http://{pod}/metrics"))
@@ -137,7 +156,8 @@ impl Host {
         String::from_utf8(body).ok()
     }
 
-    async fn pod_address(&self, target: &Target) -> Result<IpAddr, String> {
+    /// The address of the pod, and whether it is ready.
+    async fn find_pod(&self, target: &Target) -> Result<(IpAddr, bool), String> {
         let which = ListParams::default()
             .labels(&target.selector)
             .fields("status.phase=Running");
@@ -147,7 +167,12 @@ impl Host {
             .filter(|pod| {
                 pod["metadata"]["deletionTimestamp"].is_null() && pod["spec"]["hostNetwork"] != true
             })
-            .find_map(|pod| pod["status"]["podIP"].as_str()?.parse().ok())
+            .find_map(|pod| {
+                let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+                let is_ready =
+                    conditions.any(|found| found["type"] == "Ready" && found["status"] == "True");
+                Some((pod["status"]["podIP"].as_str()?.parse().ok()?, is_ready))
+            })
             .ok_or_else(|| format!("no pod with the labels {} runs", target.selector))
     }
 }

@@ -45,6 +45,7 @@ impl Case {
             epoch: Epoch(12),
             prepared: false,
             role: None,
+            orders: hanse_core::data::Orders::default(),
             generation: Generation(7),
             proof: sign(&slice.federation.id, &put(&key, &spec)),
             home: "acme-1".parse().unwrap(),

@@ -102,6 +102,7 @@ impl Host {
         self.rules.lock().remove(key);
         self.exposures.forget(key);
         self.copies.learn(key, None);
+        self.copies.unschedulable_since.lock().remove(key);
         self.unready_since.lock().remove(key);
     }
 
@@ -229,6 +230,15 @@ impl Host {
         {
             (report.phase, report.ready) = (PlacementPhase::Applied, 0);
             report.message = bounded(cause);
+        }
+        if let Some(cause) = self.copies.why_unwritable(key, report.epoch)
+            && matches!(
+                report.phase,
+                PlacementPhase::Ready | PlacementPhase::Applied
+            )
+        {
+            (report.phase, report.ready) = (PlacementPhase::Applied, 0);
+            report.message = bounded(format!("{cause}; {}", report.message).trim_end_matches("; "));
         }
         self.add_endpoints(key, &mut report);
         report.copy = self.copies.report(key, report.epoch);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hanse_core::{
-    data::Role,
+    data::{Orders, Role},
     id::{Digest, Epoch, Generation},
     slice::AssignedPlacement,
     workload::Share,
@@ -19,6 +19,7 @@ pub(super) struct Record {
     generation: Generation,
     share: Share,
     role: Option<Role>,
+    orders: Orders,
     pub(super) objects: BTreeMap<ObjectId, Digest>,
     /// Whether the namespace and the inventory are as this decision needs them.
     pub(super) prepared: bool,
@@ -36,6 +37,7 @@ impl Record {
             generation: placement.generation,
             share: placement.share.clone(),
             role: placement.role,
+            orders: placement.orders,
             objects: BTreeMap::new(),
             prepared: false,
             left: Vec::new(),
@@ -59,7 +61,8 @@ impl Record {
 
     /// This record if it is of the same decision; otherwise `wanted`, which is empty.
     pub(super) fn or(self, wanted: Self) -> Self {
-        let decision = |record: &Self| (record.epoch, record.generation, record.role);
+        let decision =
+            |record: &Self| (record.epoch, record.generation, record.role, record.orders);
         if decision(&self) == decision(&wanted) && self.share == wanted.share {
             self
         } else {

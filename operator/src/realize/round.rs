@@ -3,6 +3,7 @@
 mod demotion;
 mod evict;
 pub(super) mod limits;
+mod mover;
 mod notice;
 mod removal;
 
@@ -173,11 +174,15 @@ impl Host {
         self.exposures.learn(&verified);
         let addresses = stale_addresses(&verified);
         let copy_target = copies::Target::of(&verified);
-        let findings = self.apply_and_note(key, build(verified)).await;
+        let mut built = build(verified);
+        self.free_the_node(&mut built).await;
+        let findings = self.apply_and_note(key, built).await;
         self.copies.learn(key, copy_target);
         let resolves = self.exposures.resolve(key, &self.live).await;
         let mut report = self.assess(key, placement);
         findings.explain(&mut report);
+        self.copies
+            .note_readiness(key, report.phase == PlacementPhase::Ready);
         let asks_again = !findings.has_refusals() && self.ask_pods(key, &mut report).await;
         for remark in self
             .old_claims(key)
@@ -212,6 +217,7 @@ impl Host {
 
     /// Reports a refusal, and the notice of a guest.
     fn report_refused(&self, key: &WorkloadKey, placement: &AssignedPlacement, why: &str) {
+        self.copies.learn(key, None);
         let mut report = self.assess(key, placement);
         report.phase = PlacementPhase::Refused;
         if self

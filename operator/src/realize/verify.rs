@@ -253,7 +253,7 @@ pub(super) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
             fence_key,
             password: &data_password,
         };
-        (here.manifests, added) = site.render(driver)?;
+        (here.manifests, added) = site.render_under(driver, placement.orders)?;
     }
     let fence = match (spec.has_fences(), fence) {
         (false, _) => None,

@@ -23,7 +23,7 @@ pub(super) fn status(slice: &Slice, owned: &OwnedWorkload, now: &Time) -> Option
         .hosts
         .iter()
         .filter(|(name, host)| host.standby && **name != lineage.source)
-        .map(|(name, host)| copy(name, host, lineage.diverged.contains(name), now));
+        .map(|(name, host)| copy(name, host, owned.has_diverged(name), now));
     Some(DataStatus {
         primary: lineage.source.to_string(),
         epoch: count(lineage.epoch_under(lease.epoch()).0),
@@ -46,7 +46,7 @@ fn copy(name: &MemberName, host: &HostStanding, is_diverged: bool, now: &Time) -
     };
     let message = if is_diverged {
         format!(
-            "it may have writes that the primary lacks; `kubectl hanse resync WORKLOAD {name}` deletes them"
+            "it may have writes that the primary lacks; `kubectl hanse resync WORKLOAD {name}` deletes them, and `kubectl hanse promote WORKLOAD {name}` starts them"
         )
     } else {
         report.problem.unwrap_or_default()
@@ -97,9 +97,9 @@ pub(super) fn protection(owned: &OwnedWorkload, excluded: &[Exclusion]) -> Optio
 }
 
 fn why_no_follower(owned: &OwnedWorkload, excluded: &[Exclusion]) -> String {
-    if let Some(member) = owned.lineage.as_ref().and_then(|it| it.diverged.first()) {
+    if let Some(member) = owned.hosts.keys().find(|name| owned.has_diverged(name)) {
         return format!(
-            "no member follows: `kubectl hanse resync WORKLOAD {member}` makes the former primary a follower"
+            "no member follows: `kubectl hanse resync WORKLOAD {member}` makes that diverged member a follower"
         );
     }
     let needs = "no member follows: the primary must be ready, and it and another possible host need a gateway with an address and a grant";

@@ -155,6 +155,7 @@ mod tests {
             epoch: Epoch(7),
             prepared: false,
             role: None,
+            orders: hanse_core::data::Orders::default(),
             generation: Generation(3),
             proof: Arc::new(proof),
             home: "beta-1".parse().unwrap(),

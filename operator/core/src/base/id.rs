@@ -141,6 +141,13 @@ string_id!(
     /// A member's name, unique in its federation, for example `acme-eu-1`. A DNS label.
     MemberName, "member", is_dns_label, NotADnsLabel
 );
+impl MemberName {
+    /// The name in the default of a struct that has a member.
+    pub(crate) fn unnamed() -> Self {
+        Self("unnamed".into())
+    }
+}
+
 string_id!(
     /// A Kubernetes namespace, for example `shop`. A DNS label.
     Namespace, "namespace", is_dns_label, NotADnsLabel

@@ -118,8 +118,11 @@ impl Level {
     /// Hosts answer requests for the pods, Events and logs of a workload.
     pub const INSPECTIONS: Self = Self(3);
 
+    /// Owners decide about data by commands, no copy is removed while its primary is down, and a deleted workload's source is remembered.
+    pub const SAFE_DATA: Self = Self(4);
+
     /// The newest that this build knows.
-    pub const NEWEST: Self = Self(3);
+    pub const NEWEST: Self = Self(4);
 
     /// The first level at which a workload may have this name.
     pub(crate) fn of_name(name: &ObjectName) -> Self {

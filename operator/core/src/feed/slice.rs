@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     command::{Attributes, Failure, SignedCommand},
-    data::Role,
+    data::{Orders, Role},
     domain::FailureDomain,
     gateway::{Export, Gateway, Peers, Tenant},
     governance::Pending,
@@ -204,6 +204,9 @@ pub struct AssignedPlacement {
     /// This member's role for the data, with `spec.data`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
+    /// The consents of the data's owner that concern this member.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub orders: Orders,
     /// The generation of the workload that `proof` made.
     pub generation: Generation,
     /// The author's signed command; its body is the specification.
@@ -217,6 +220,24 @@ pub struct AssignedPlacement {
     /// The objects that failed permanently, and do not run again either.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failed: BTreeMap<ManifestId, Failure>,
+}
+
+/// A placement without a valid proof, which every host refuses.
+impl Default for AssignedPlacement {
+    fn default() -> Self {
+        Self {
+            share: Share::default(),
+            epoch: Epoch(0),
+            prepared: false,
+            role: None,
+            orders: Orders::default(),
+            generation: Generation(0),
+            proof: Arc::new(SignedCommand::unsigned()),
+            home: MemberName::unnamed(),
+            completed: BTreeMap::new(),
+            failed: BTreeMap::new(),
+        }
+    }
 }
 
 /// A member's reports about its placements, whole on attach and then as differences.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     certificate::Handover,
+    data::DataDecision,
     description::Gateway,
     governance::Motion,
     grant::Grant,
@@ -235,6 +236,13 @@ pub enum Command {
         /// The objects, each with how it failed.
         objects: BTreeMap<ManifestId, Failure>,
     },
+    /// The issuer's owner decides which copy of a workload's data runs, or gives a copy up.
+    DecideData {
+        /// Which workload.
+        workload: WorkloadKey,
+        /// The decision.
+        decision: DataDecision,
+    },
     /// The issuer's owner asks hosts for a dry run of this workload ([`crate::trial`]). The ledger refuses the command.
     Try {
         /// Which workload.
@@ -368,6 +376,7 @@ impl Command {
             }
             Self::HandOver { .. } => (Lane::Leader, Level::TRUST),
             Self::Fail { .. } => (Lane::Member, Level::TASKS_FAIL),
+            Self::DecideData { .. } => (Lane::Member, Level::SAFE_DATA),
             Self::Try { .. } => (Lane::Member, Level::TRIALS),
             Self::Stray { .. } => (Lane::Member, Level::SUCCESSIONS),
             Self::RaiseLevel { .. }
@@ -428,6 +437,7 @@ impl Command {
             Self::ConfirmRemoval { workload, .. }
             | Self::Complete { workload, .. }
             | Self::Fail { workload, .. }
+            | Self::DecideData { workload, .. }
             | Self::Stray { workload } => Some(workload),
             _ => None,
         }

@@ -9,6 +9,7 @@
 //! - `rows`: the rows of the tables. `outcome`: the result of a command.
 //! - `authorize`: the permissions for each command.
 //! - `membership`, `workloads` and `placements`: the rules of the commands.
+//! - `lineage`: where the data of each workload is. `data_decisions`: the decisions of its owner.
 //! - `history`: the last decisions about each workload. `outages`: the last losses of members.
 //! - `trust`: handovers, key rotations and tombstones. `motions`: votes of owners. `circles`: the keys that seal Secrets.
 //! - `encoding`: the state as bytes.
@@ -33,6 +34,7 @@ use crate::{
 
 mod authorize;
 mod circles;
+mod data_decisions;
 mod decisions;
 mod encoding;
 mod format1;
@@ -63,6 +65,7 @@ pub use crate::{
     workload::Keep,
 };
 pub use circles::{Reader, Readers};
+pub use data_decisions::FormerSource;
 pub use encoding::DecodeStateError;
 pub use history::{Decision, MAX_DECISIONS};
 pub use member_table::Members;
@@ -141,6 +144,9 @@ pub struct State {
     /// The tables of [`Level::TRUST`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub trust: Trust,
+    /// The members in which deleted workloads left their data.
+    #[serde(default, skip_serializing_if = "OrdMap::is_empty")]
+    pub former_sources: OrdMap<WorkloadKey, FormerSource>,
 }
 
 /// Where an entry stands in the log.
@@ -194,6 +200,7 @@ impl Default for State {
             history: OrdMap::new(),
             outages: Vector::new(),
             trust: Trust::default(),
+            former_sources: OrdMap::new(),
         }
     }
 }
@@ -397,6 +404,9 @@ impl State {
             Command::Stray { workload } => self.reclaim(index, issuer, &workload),
             Command::Complete { workload, objects } => self.complete(&issuer, &workload, objects),
             Command::Fail { workload, objects } => self.fail(&issuer, &workload, objects),
+            Command::DecideData { workload, decision } => {
+                self.decide_data(index, &workload, decision)
+            }
             Command::Support { motion } => self.support(index, &issuer, motion),
             Command::Withdraw { motion } => self.withdraw(&issuer, &motion),
             Command::RotateKey { next } => self.rotate_key(&issuer, next),

@@ -8,7 +8,9 @@
 //! The ledger keeps the [`Lineage`], followers report a [`CopyReport`], and a [`Driver`] turns a [`Role`] into objects.
 
 mod cloudnative_pg;
+mod decision;
 mod driver;
+mod guard;
 mod sample;
 #[cfg(test)]
 mod tests;
@@ -19,14 +21,17 @@ use std::collections::BTreeSet;
 use cronexpr::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::decision::Choice;
 pub use self::{
+    decision::{Consents, DataDecision, Orders},
     driver::{CustomKind, DATA_LABEL, Driver, Probe, Site},
+    guard::{DATA_NODE_LABEL, waits_for_a_node, with_running_guard},
     sample::Sample,
 };
 pub use crate::workload::TEMPLATE_CLAIM_ANNOTATION;
 use crate::{
     id::{Epoch, MemberName},
-    workload::DataDriver,
+    workload::{DataDriver, is_default},
 };
 
 impl DataDriver {
@@ -36,6 +41,14 @@ impl DataDriver {
         match self {
             Self::Volumes => &volumes::DRIVER,
             Self::CloudNativePG => &cloudnative_pg::DRIVER,
+        }
+    }
+
+    /// Changes a rendered object as the ledger's orders require.
+    fn obey(self, object: &mut serde_json::Value, site: &Site<'_>, orders: Orders) {
+        match self {
+            Self::Volumes => volumes::obey(object, site, orders),
+            Self::CloudNativePG => cloudnative_pg::obey(object, orders),
         }
     }
 }
@@ -54,6 +67,15 @@ pub struct Lineage {
     /// The former primaries that may have writes which their successors lack.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub diverged: BTreeSet<MemberName>,
+    /// The owner's consents.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub consents: Consents,
+}
+
+impl Default for Lineage {
+    fn default() -> Self {
+        Self::new(MemberName::unnamed(), Epoch(0))
+    }
 }
 
 impl Lineage {
@@ -63,6 +85,7 @@ impl Lineage {
             epoch,
             demoted_ms: None,
             diverged: BTreeSet::new(),
+            consents: Consents::default(),
         }
     }
 
@@ -105,7 +128,7 @@ impl Role {
     }
 }
 
-/// A follower's report about its copy.
+/// A follower's report about its copy. A primary or source reports only its position, timeline and problem.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CopyReport {
@@ -122,6 +145,34 @@ pub struct CopyReport {
     /// Why the last attempt to copy failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// The timeline of `position`, which each promotion of a database raises; 0 if it is not known.
+    #[serde(skip_serializing_if = "is_default")]
+    pub timeline: u64,
+    /// Whether its mover refuses the primary's data, because that does not continue its own.
+    #[serde(skip_serializing_if = "is_default")]
+    pub refuses_primary: bool,
+    /// Whether its last attempt failed only for files that kept changing.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_busy: bool,
+}
+
+impl CopyReport {
+    /// Whether it has writes that the primary lacks. A promoted database reports the position at which its timeline began, or 0 after a
+    /// restart.
+    #[must_use]
+    pub fn has_diverged(&self, primary: Option<&Self>) -> bool {
+        let is_past_the_fork = |primary: &Self| {
+            (1..primary.timeline).contains(&self.timeline)
+                && self.position > primary.position
+                && (primary.position > 0 || !self.is_current)
+        };
+        self.refuses_primary || primary.is_some_and(is_past_the_fork)
+    }
+
+    /// Whether it would soon have all writes of a primary that stops.
+    pub(crate) fn keeps_up(&self) -> bool {
+        self.is_busy || self.is_current && self.problem.is_none()
+    }
 }
 
 /// The phrase for the writes that a failover may have lost.

@@ -75,7 +75,7 @@ pub use error::SpecError;
 pub(crate) use failover::FAILBACK_AFTER;
 pub use failover::{Failover, OnDisconnect, SurgeWhen};
 pub use fencing::{FenceImage, FencedBy, has_same_pods, with_running_fences, without_fence};
-pub(crate) use fencing::{fence_container, fence_users};
+pub(crate) use fencing::{fence_container, fence_users, has_pods_to_spare};
 pub use forwarding::{GATEWAY_LABEL, ServicePort, ServiceShape};
 pub use groups::is_in_every_namespace;
 pub use guest::rename_subjects;

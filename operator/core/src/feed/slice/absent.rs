@@ -73,7 +73,7 @@ mod tests {
             home: "acme-1".parse().unwrap(),
             completed: BTreeMap::new(),
             failed: BTreeMap::new(),
-            role: None,
+            ..AssignedPlacement::default()
         };
         let absent = |phase, epoch, ready| {
             let report = PlacementReport {

@@ -47,6 +47,22 @@ impl HostStanding {
 }
 
 impl OwnedWorkload {
+    /// The report about the data in the primary, or in the source of a handover.
+    #[must_use]
+    pub fn source_copy(&self) -> Option<&CopyReport> {
+        self.hosts.get(&self.lineage.as_ref()?.source)?.copy()
+    }
+
+    /// Whether a standby has writes that the primary lacks, by the ledger or by its own report.
+    #[must_use]
+    pub fn has_diverged(&self, name: &MemberName) -> bool {
+        let copy = self.hosts.get(name).and_then(HostStanding::copy);
+        self.lineage
+            .as_ref()
+            .is_some_and(|lineage| lineage.diverged.contains(name))
+            || copy.is_some_and(|copy| copy.has_diverged(self.source_copy()))
+    }
+
     /// The standbys that copy its data.
     pub fn followers(&self) -> impl Iterator<Item = (&MemberName, &HostStanding)> {
         self.hosts.iter().filter(|(name, host)| {
@@ -60,11 +76,18 @@ impl OwnedWorkload {
 
     /// The followers with a current copy, or else the objection to the first follower that could take over.
     pub fn protection(&self) -> Result<Vec<&MemberName>, Unprotected> {
+        let source = self.lineage.as_ref().map(|lineage| lineage.source.clone());
+        if let Some((source, cause)) =
+            source.zip(self.source_copy().and_then(|copy| copy.problem.clone()))
+        {
+            return Err(Unprotected::Failing(source, cause));
+        }
         let (mut current, mut first_objection) = (Vec::new(), None);
         let mut followers: Vec<_> = self.followers().collect();
         followers.sort_by_key(|(_, host)| !(host.lease_held && host.host.is_well()));
         for (name, host) in followers {
             match host.objection(name) {
+                None if self.has_diverged(name) => {}
                 None => current.push(name),
                 objection => first_objection = first_objection.or(objection),
             }

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     command::Failure,
-    data::{Lineage, Role},
+    data::{Lineage, Orders, Role},
     id::{Digest, Epoch, Generation, MemberName, WorkloadKey},
     schedule::{Diagnosis, Shortage},
     workload::{ManifestId, Share},
@@ -221,6 +221,8 @@ pub(super) struct PlacementPart {
     prepared: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     role: Option<Role>,
+    #[serde(default, skip_serializing_if = "crate::workload::is_default")]
+    orders: Orders,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     completed: BTreeMap<ManifestId, Digest>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -240,6 +242,7 @@ impl Row for AssignedPlacement {
             epoch: self.epoch,
             prepared: self.prepared,
             role: self.role,
+            orders: self.orders,
             completed: self.completed.clone(),
             failed: self.failed.clone(),
         }
@@ -251,6 +254,7 @@ impl Row for AssignedPlacement {
             epoch: part.epoch,
             prepared: part.prepared,
             role: part.role,
+            orders: part.orders,
             generation: self.generation,
             proof: self.proof.clone(),
             home: self.home.clone(),

@@ -98,6 +98,7 @@ pub(crate) fn placement(
         epoch,
         prepared,
         role: state.role(key, member),
+        orders: state.orders(key, member),
         generation: workload.generation,
         proof: workload.proof.clone(),
         home: workload.home.clone(),

@@ -51,6 +51,18 @@ pub enum VerifyError {
 }
 
 impl SignedCommand {
+    /// An empty command that no key has signed.
+    pub(crate) fn unsigned() -> Self {
+        Self {
+            issuer: PublicKey([0; 32]),
+            lane: Lane::Member,
+            term: 0,
+            sequence: 0,
+            body: String::new(),
+            signature: Signature([0; 64]),
+        }
+    }
+
     /// Signs `command` as number `sequence` of the key's holder. It names no term: only decisions do, from
     /// [`Level::DECISIONS_OF_THE_LEADER`] on.
     #[must_use]

@@ -5,6 +5,7 @@ use crate::{
     command::PlacementChange,
     data::{Lineage, Role},
     id::{Epoch, MemberName, WorkloadKey},
+    level::Level,
     reason::Reason,
 };
 
@@ -16,7 +17,7 @@ impl State {
         row.lineage.as_ref()
     }
 
-    fn lineage_mut(&mut self, workload: &WorkloadKey) -> Option<&mut Lineage> {
+    pub(super) fn lineage_mut(&mut self, workload: &WorkloadKey) -> Option<&mut Lineage> {
         self.workloads.get_mut(workload)?.lineage.as_mut()
     }
 
@@ -25,8 +26,10 @@ impl State {
         self.workloads.get(workload)?.spec.data.as_ref()?;
         Some(match self.lineage(workload) {
             _ if self.placements.get(workload, member).is_some() => Role::Primary,
-            Some(lineage) if lineage.source == *member => Role::Source,
-            Some(lineage) if lineage.diverged.contains(member) => Role::Diverged,
+            Some(lineage) if lineage.source == *member && !self.is_given_up(workload) => {
+                Role::Source
+            }
+            Some(lineage) if lineage.has_own_writes(member) => Role::Diverged,
             Some(_) | None => Role::Follower {
                 handover: self.handover(workload),
             },
@@ -38,7 +41,9 @@ impl State {
         let source = &self.lineage(workload)?.source;
         let is_confirmed = self.removals.get(workload, source).is_none();
         let demoted = self.prepared.get(workload, source);
-        demoted.copied().filter(|_| is_confirmed)
+        demoted
+            .copied()
+            .filter(|_| is_confirmed && !self.is_given_up(workload))
     }
 
     /// Whether `member` is a standby that may still take writes.
@@ -51,10 +56,12 @@ impl State {
             && self.removals.get(workload, member).is_some()
     }
 
-    /// Whether no plan may remove the standby in `member`. A revoked member never serves its data again.
+    /// Whether no plan may remove the standby in `member`: it has writes of its own, or the primary is down. A revoked member never serves
+    /// its data again.
     pub(crate) fn keeps_data_in(&self, workload: &WorkloadKey, member: &MemberName) -> bool {
         let lineage = self.lineage(workload);
-        lineage.is_some_and(|it| it.has_own_writes(member))
+        let may_be_last = self.level >= Level::SAFE_DATA && !self.is_primary_up(workload);
+        lineage.is_some_and(|lineage| may_be_last || lineage.has_own_writes(member))
             && self.prepared.get(workload, member).is_some()
             && self
                 .members
@@ -74,6 +81,7 @@ impl State {
             Reason::DataLost { .. } => {
                 source.is_none_or(|it| !it.lease.is_held())
                     || self.prepared.get(workload, &lineage.source).is_none()
+                    || self.is_given_up(workload)
             }
             _ => {
                 self.handover(workload).is_some()
@@ -90,8 +98,12 @@ impl State {
         if self.lineage(workload).is_none() {
             return;
         }
+        let holds_lease = self.holds_lease(member);
         if let Some(lineage) = self.lineage_mut(workload) {
             lineage.demoted_ms = Some(time_ms);
+            // A choice that has expired must not turn this move into a loss.
+            let choice = &mut lineage.consents.choice;
+            choice.take_if(|choice| holds_lease && choice.until_ms < time_ms);
         }
         let Some(removal) = self.removals.get(workload, member).copied() else {
             return;
@@ -119,6 +131,17 @@ impl State {
             return;
         }
         let mut next = Lineage::new(row.member.clone(), Epoch(index));
+        // A member that the owner has named must have data. Without a name, the owner has given up every write.
+        let is_named = self
+            .choice(key)
+            .is_some_and(|choice| choice.member.is_some());
+        let starts_anew =
+            !is_named && matches!(row.reason, Reason::DataLost { after_ms: None, .. });
+        next.consents.adopt = match lineage {
+            Some(last) if last.source == row.member => last.consents.adopt,
+            Some(_) if !starts_anew => None,
+            Some(_) | None => self.adoption(index),
+        };
         if let Some(last) = lineage.clone() {
             next.diverged = last.diverged;
             if let Reason::DataLost { after_ms, .. } = row.reason {
@@ -138,8 +161,9 @@ impl State {
         }
     }
 
-    /// Follows an edit that adds or removes `spec.data`, or asks for a resync.
+    /// Follows an edit that adds or removes `spec.data`, or asks for a resync. A workload that is created again starts where it left its data.
     pub(super) fn edit_lineage(&mut self, index: u64, key: &WorkloadKey) {
+        let former = self.take_former_lineage(index, key);
         let Some(Workload { spec, lineage, .. }) = self.workloads.get(key) else {
             return;
         };
@@ -147,8 +171,11 @@ impl State {
             (None, None) => {}
             (Some(_), None) => {
                 let primary = self.placements.of(key).next();
-                let lineage = primary.map(|(host, row)| Lineage::new(host.clone(), row.epoch));
-                self.set_lineage(key, lineage);
+                let mut lineage = primary.map(|(host, row)| Lineage::new(host.clone(), row.epoch));
+                if let Some(lineage) = &mut lineage {
+                    lineage.consents.adopt = self.adoption(index);
+                }
+                self.set_lineage(key, lineage.or(former));
             }
             (None, Some(last)) => {
                 for member in last.diverged.iter().chain([&last.source]) {
@@ -160,12 +187,22 @@ impl State {
             }
             (Some(data), Some(lineage)) => {
                 for (member, epoch) in data.resync {
-                    if member != lineage.source && self.prepared.get(key, &member) == Some(&epoch) {
+                    if self.level >= Level::SAFE_DATA {
+                        // An entry that is used up or unsafe does not fail the edit.
+                        _ = self.resync_safely(index, key, member, epoch);
+                    } else if member != lineage.source
+                        && self.prepared.get(key, &member) == Some(&epoch)
+                    {
                         self.resync(index, key, member);
                     }
                 }
             }
         }
+    }
+
+    /// The consent of the entry at `index` to a start with any volumes, at a level that records it.
+    fn adoption(&self, index: u64) -> Option<Epoch> {
+        (self.level >= Level::SAFE_DATA).then_some(Epoch(index))
     }
 
     fn set_lineage(&mut self, key: &WorkloadKey, lineage: Option<Lineage>) {
@@ -175,7 +212,7 @@ impl State {
     }
 
     /// Has a standby delete its objects and claims. A later plan may make it a follower again.
-    fn resync(&mut self, index: u64, key: &WorkloadKey, member: MemberName) {
+    pub(super) fn resync(&mut self, index: u64, key: &WorkloadKey, member: MemberName) {
         self.prepared.remove(key, &member);
         if let Some(lineage) = self.lineage_mut(key) {
             lineage.diverged.remove(&member);

@@ -6,8 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Lease, OutageCost, State};
 use crate::{
+    command::PlacementChange,
     id::{Epoch, MemberName, OwnerName, WorkloadKey},
     level::Level,
+    reason::Reason,
 };
 
 /// The losses that are kept. The oldest go first.
@@ -79,10 +81,7 @@ impl State {
             match self.members.get(name).map(|member| member.lease) {
                 Some(Lease::Lost { epoch, .. }) if epoch.0 == index => {
                     let outage = self.outage(index, leader, name);
-                    if self.outages.len() == MAX_OUTAGES {
-                        self.outages.pop_front();
-                    }
-                    self.outages.push_back(outage);
+                    self.add_outage(outage);
                 }
                 Some(Lease::Held { epoch }) if epoch.0 == index => {
                     let time_ms = self.time_ms;
@@ -92,6 +91,32 @@ impl State {
                     }
                 }
                 Some(_) | None => {}
+            }
+        }
+    }
+
+    fn add_outage(&mut self, outage: Outage) {
+        if self.outages.len() == MAX_OUTAGES {
+            self.outages.pop_front();
+        }
+        self.outages.push_back(outage);
+    }
+
+    /// Records the revocation of a primary as an outage, so that the writes that this plan gives up are listed.
+    pub(super) fn note_revoked_primaries(&mut self, leader: &MemberName, plan: &[PlacementChange]) {
+        if self.level < Level::SAFE_DATA {
+            return;
+        }
+        for row in plan {
+            let Reason::DataLost { member, .. } = &row.reason else {
+                continue;
+            };
+            let last = self.outages.iter().rfind(|outage| outage.member == *member);
+            if let Some(Lease::Revoked { epoch, .. }) =
+                self.members.get(member).map(|row| row.lease)
+                && last.is_none_or(|outage| outage.back_ms.is_some())
+            {
+                self.add_outage(self.outage(epoch.0, leader, member));
             }
         }
     }

@@ -36,6 +36,9 @@ impl State {
                 most: MAX_PLAN_ROWS,
             });
         }
+        if let Some(author) = author {
+            self.note_revoked_primaries(&author.leader, &changes);
+        }
         // Removals first: a `Single` that moves is removed from one member before it is placed on another.
         let (removals, placements): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|row| row.share.is_none());

@@ -16,6 +16,10 @@ impl State {
         let may_run = self.placements.get(workload, host).is_some()
             || self.removals.get(workload, host).is_some();
         if lease.is_some_and(Lease::is_held) && !may_run {
+            // A primary gets followers once it is ready, and so has data.
+            if let Some(lineage) = self.lineage_mut(workload) {
+                lineage.consents.adopt = None;
+            }
             self.prepared.insert(row.workload, row.member, Epoch(index));
         }
     }

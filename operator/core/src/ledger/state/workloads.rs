@@ -226,7 +226,7 @@ impl State {
         }
     }
 
-    pub(super) fn remove_workload(
+    pub(crate) fn remove_workload(
         &mut self,
         index: u64,
         key: &WorkloadKey,
@@ -249,6 +249,7 @@ impl State {
             workload.spec.volumes.on_delete.into()
         };
         let companions = workload.spec.companions(key);
+        self.remember_source(index, key, keep);
         self.bury(index, key);
         let hosts = self.hosts(key);
         self.placements.remove_all_of(key);

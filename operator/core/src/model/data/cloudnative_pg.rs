@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    Role,
+    Orders, Role,
     driver::{CustomKind, Driver, Probe, Site, object_at, object_name, prepend},
 };
 use crate::{
@@ -33,6 +33,11 @@ pub(super) static DRIVER: Driver = Driver {
         writable: Some("cnpg_hanse_writable"),
         problem: None,
         copy_now: None,
+        handover: None,
+        timeline: Some("cnpg_hanse_timeline"),
+        connected: Some("cnpg_hanse_connected"),
+        diverged: None,
+        busy: None,
     },
     consistency: "Transactional",
 };
@@ -47,18 +52,29 @@ const SOURCE: &str = "hanse-source";
 const FIRST_COPY: &str = "hanse-first-copy";
 
 /// The operator's own lag is 0 in a follower that has lost its connection, so it cannot bound a loss. The two times of the last message are
-/// equal in a new connection that has had no message yet.
+/// equal in a new connection that has had no message yet. The time of a commit is by the primary's clock, so it counts only up to the receipt
+/// of the last message.
 const QUERIES: &str = "hanse:
   query: |
     SELECT (NOT pg_is_in_recovery())::int AS writable,
       COALESCE(GREATEST(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0', 0)::float8 AS position,
-      COALESCE(extract(epoch FROM clock_timestamp() - GREATEST(pg_last_xact_replay_timestamp(), (
+      CASE WHEN pg_is_in_recovery() THEN GREATEST(
+        (SELECT received_tli FROM pg_stat_wal_receiver), (SELECT timeline_id FROM pg_control_checkpoint()),
+        (SELECT min_recovery_end_timeline FROM pg_control_recovery())
+      ) ELSE ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int END AS timeline,
+      (SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming')::int AS connected,
+      COALESCE(extract(epoch FROM clock_timestamp() - GREATEST((
+        SELECT LEAST(replayed, (SELECT last_msg_receipt_time FROM pg_stat_wal_receiver WHERE status = 'streaming'))
+        FROM pg_last_xact_replay_timestamp() AS replayed WHERE replayed IS NOT NULL
+      ), (
         SELECT LEAST(last_msg_send_time, last_msg_receipt_time) FROM pg_stat_wal_receiver
         WHERE status = 'streaming' AND flushed_lsn >= latest_end_lsn AND last_msg_send_time <> last_msg_receipt_time
       ))), -1)::float8 AS age
   metrics:
     - writable: {usage: GAUGE, description: 1 if this instance takes writes.}
     - position: {usage: GAUGE, description: Bytes of the log that this instance has received.}
+    - timeline: {usage: GAUGE, description: The timeline of that position.}
+    - connected: {usage: GAUGE, description: 1 if this instance streams from its source.}
     - age: {usage: GAUGE, description: Seconds since this instance last had all writes of its source.}
 ";
 
@@ -105,7 +121,12 @@ fn patch(manifest: &Manifest, cluster: &mut Value, site: &Site<'_>) {
     prepend(object_at(spec, &["postgresql"]), "pg_hba", json!(rule));
     prepend(spec, "externalClusters", external_cluster(FIRST_COPY, site));
     prepend(spec, "externalClusters", source(site));
+    let is_monitored = !spec["monitoring"].is_null();
     let monitoring = object_at(spec, &["monitoring"]);
+    if !is_monitored {
+        // Without a cache, each poll for the lag would run the operator's own dozen queries too.
+        monitoring["disableDefaultQueries"] = json!(true);
+    }
     monitoring["metricsQueriesTTL"] = json!("0s");
     let queries = json!({"name": secret, "key": "queries"});
     prepend(monitoring, "customQueriesConfigMap", queries);
@@ -118,6 +139,14 @@ fn patch(manifest: &Manifest, cluster: &mut Value, site: &Site<'_>) {
         spec["bootstrap"] = json!({"initdb": {}});
     }
     shorten_waits(spec);
+}
+
+/// A primary that has had data can only be cloned, so a `Cluster` that is made again never starts empty.
+pub(super) fn obey(object: &mut Value, orders: Orders) {
+    let is_cluster = object["spec"]["replica"]["source"] == SOURCE;
+    if is_cluster && orders.expects_data {
+        object["spec"]["bootstrap"] = first_copy(&object["spec"]["bootstrap"]);
+    }
 }
 
 /// Only a handover streams from a replica. Otherwise a former primary could reach itself through the Service, and seem current for ever.

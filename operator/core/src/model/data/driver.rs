@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::Role;
+use super::{Orders, Role};
 use crate::{
     id::WorkloadKey,
     workload::{
@@ -55,6 +55,7 @@ pub struct CustomKind {
 }
 
 /// The names of the gauges that a pod serves at `/metrics`.
+#[derive(Default)]
 pub struct Probe {
     /// The port of the pod.
     pub port: u16,
@@ -70,6 +71,16 @@ pub struct Probe {
     pub problem: Option<&'static str>,
     /// The path to which a POST starts a copy at once.
     pub copy_now: Option<&'static str>,
+    /// The epoch of the handover whose last copy is complete. A POST with `?handover=EPOCH` asks for that copy.
+    pub handover: Option<&'static str>,
+    /// The timeline of the position.
+    pub timeline: Option<&'static str>,
+    /// 0 while the pod does not hear its source.
+    pub connected: Option<&'static str>,
+    /// 1 while the pod refuses the primary's data.
+    pub diverged: Option<&'static str>,
+    /// 1 while the copy lacks a file that kept changing.
+    pub busy: Option<&'static str>,
 }
 
 /// A workload in one member.
@@ -161,16 +172,31 @@ impl WorkloadSpec {
 impl Site<'_> {
     /// The workload's manifests for this role, and the manifests that the driver adds.
     pub fn render(&self, driver: &Driver) -> Result<(Vec<Manifest>, Vec<Manifest>), SpecError> {
+        self.render_under(driver, Orders::default())
+    }
+
+    /// The same under the ledger's orders for this member.
+    pub fn render_under(
+        &self,
+        driver: &Driver,
+        orders: Orders,
+    ) -> Result<(Vec<Manifest>, Vec<Manifest>), SpecError> {
+        let obey = |mut object: Value| {
+            if let Some(data) = &self.spec.data {
+                data.driver.obey(&mut object, self, orders);
+            }
+            Manifest::try_from(object)
+        };
         let patched = self.spec.manifests.iter().map(|manifest| {
             let mut object = Value::from(manifest.object());
             (driver.patch)(manifest, &mut object, self);
-            Manifest::try_from(object)
+            obey(object)
         });
         let shared = [self.secret(driver), self.service(driver)];
         let added = shared.into_iter().chain((driver.add)(self));
         Ok((
             patched.collect::<Result<_, _>>()?,
-            added.map(Manifest::try_from).collect::<Result<_, _>>()?,
+            added.map(obey).collect::<Result<_, _>>()?,
         ))
     }
 

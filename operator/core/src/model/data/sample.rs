@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Probe;
+use crate::id::Epoch;
 
 /// The longest problem, in characters.
 const MAX_PROBLEM: usize = 300;
@@ -18,6 +19,16 @@ pub struct Sample {
     pub is_writable: Option<bool>,
     /// Why copying fails.
     pub problem: Option<String>,
+    /// The timeline of its position.
+    pub timeline: u64,
+    /// The handover whose last copy it has.
+    pub handover: Option<Epoch>,
+    /// Whether its age is by the clock of a source that it no longer hears.
+    pub is_disconnected: bool,
+    /// Whether it refuses the primary's data.
+    pub refuses_primary: bool,
+    /// Whether its last copy lacks a file that kept changing.
+    pub is_busy: bool,
 }
 
 impl Probe {
@@ -27,12 +38,15 @@ impl Probe {
         let number = |name: &str| series(metrics, name)?.rsplit(' ').next()?.parse().ok();
         // A position is exact as a float up to 2^53, and `Duration` converts without a cast.
         let duration = |name: &str| Duration::try_from_secs_f64(number(name)?).ok();
+        let whole = |name: Option<&str>| Some(duration(name?)?.as_secs());
         Sample {
             age: duration(self.age),
-            position: self
-                .position
-                .and_then(duration)
-                .map_or(0, |it| it.as_secs()),
+            position: whole(self.position).unwrap_or(0),
+            timeline: whole(self.timeline).unwrap_or(0),
+            handover: whole(self.handover).map(Epoch),
+            is_disconnected: whole(self.connected) == Some(0),
+            refuses_primary: whole(self.diverged) == Some(1),
+            is_busy: whole(self.busy) == Some(1),
             is_writable: self.writable.and_then(number).map(|it: f64| it > 0.0),
             problem: self
                 .problem

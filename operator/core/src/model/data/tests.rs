@@ -41,6 +41,10 @@ fn database(fields: &Value) -> WorkloadSpec {
 
 /// The patched manifest, then the added manifests.
 fn render(spec: &WorkloadSpec, role: Role) -> Vec<Value> {
+    render_under(spec, role, Orders::default())
+}
+
+fn render_under(spec: &WorkloadSpec, role: Role, orders: Orders) -> Vec<Value> {
     let site = Site {
         key: &"acme/shop/web".parse().unwrap(),
         spec,
@@ -52,7 +56,7 @@ fn render(spec: &WorkloadSpec, role: Role) -> Vec<Value> {
         fence_key: PublicKey([1; 32]),
         password: "password",
     };
-    let (patched, added) = site.render(spec.driver().unwrap()).unwrap();
+    let (patched, added) = site.render_under(spec.driver().unwrap(), orders).unwrap();
     patched
         .iter()
         .chain(&added)
@@ -135,11 +139,17 @@ fn a_follower_gets_the_claims_of_templates_and_a_mover_of_the_applications_user(
         1000
     );
     let affinity = &set["spec"]["template"]["spec"]["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    for template in [pod, &set["spec"]["template"]] {
+        let id = &template["metadata"]["labels"][DATA_NODE_LABEL];
+        assert_eq!(
+            affinity[0]["labelSelector"]["matchLabels"],
+            json!({DATA_NODE_LABEL: id})
+        );
+    }
     assert_eq!(
-        affinity[0]["labelSelector"]["matchLabels"],
-        pod["metadata"]["labels"]
+        service["spec"]["selector"]["hanse.dev/primary-is-elsewhere"],
+        "true"
     );
-    assert_ne!(service["spec"]["selector"], pod["metadata"]["labels"]);
     // A demotion restarts nothing.
     assert_eq!(
         render(&files(), Role::Source),
@@ -205,5 +215,71 @@ fn metrics_are_read_by_their_exact_names() {
     assert_eq!(
         (sample.age, sample.position, sample.is_writable),
         (None, 117_440_512, Some(false))
+    );
+}
+
+#[test]
+fn a_database_that_has_had_data_is_never_initialized_again() {
+    let expects_data = Orders {
+        expects_data: true,
+        ..Orders::default()
+    };
+    let spec = database(&json!({"bootstrap": {"initdb": {"database": "app"}}}));
+    assert_eq!(
+        render_under(&spec, Role::Primary, expects_data)[0]["spec"]["bootstrap"],
+        json!({"pg_basebackup": {"source": "hanse-first-copy", "database": "app"}})
+    );
+}
+
+#[test]
+fn ready_pods_keep_their_guard_or_its_absence_through_an_upgrade() {
+    let wanted = render(&files(), Role::Primary).remove(0);
+    let running = |mut object: Value| {
+        object["status"] = json!({"readyReplicas": 1});
+        with_running_guard(&wanted, &object).map(|kept| kept["spec"]["template"].clone())
+    };
+    assert_eq!(running(wanted.clone()), None);
+    let mut older = wanted.clone();
+    older["spec"]["template"]["spec"]["initContainers"][0]["image"] = json!("hanse:0");
+    assert_eq!(
+        running(older.clone()).as_ref(),
+        Some(&older["spec"]["template"])
+    );
+
+    let mut released = Value::from(files().manifests[0].object());
+    let id = "acme/shop/web"
+        .parse::<crate::id::WorkloadKey>()
+        .unwrap()
+        .id();
+    released["spec"]["template"]["spec"]["affinity"] =
+        json!({"podAffinity": {guard::REQUIRED: [guard::beside(DATA_LABEL, &id)]}});
+    assert_eq!(
+        running(released.clone()).as_ref(),
+        Some(&released["spec"]["template"])
+    );
+}
+
+#[test]
+fn the_mover_leaves_only_while_no_pod_of_the_application_has_a_node() {
+    let mover = json!({"metadata": {"labels": {DATA_LABEL: "id"}}});
+    let pending = json!({"status": {"conditions": [{"reason": "Unschedulable"}]}});
+    let running = json!({"status": {"phase": "Running"}});
+    assert!(waits_for_a_node(&[mover.clone(), pending.clone()]));
+    assert!(!waits_for_a_node(&[mover.clone(), pending, running]));
+    assert!(!waits_for_a_node(&[mover]));
+}
+
+#[test]
+fn a_follower_past_the_fork_of_its_primarys_timeline_has_diverged() {
+    let at = |timeline, position| CopyReport {
+        timeline,
+        position,
+        is_current: true,
+        ..CopyReport::default()
+    };
+    let has_diverged = |copy: CopyReport| copy.has_diverged(Some(&at(2, 500)));
+    assert_eq!(
+        [at(1, 900), at(1, 500), at(2, 900)].map(has_diverged),
+        [true, false, false]
     );
 }

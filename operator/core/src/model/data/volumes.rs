@@ -3,8 +3,9 @@
 use serde_json::{Value, json};
 
 use super::{
-    Role,
-    driver::{DATA_LABEL, Driver, Probe, Site, object_at, object_name, prepend},
+    Orders, Role,
+    driver::{DATA_LABEL, Driver, Probe, Site, object_at, object_name},
+    guard::{self, DATA_NODE_LABEL, NODE, REQUIRED, beside},
 };
 use crate::{
     capacity::thousandths,
@@ -33,12 +34,16 @@ pub(super) static DRIVER: Driver = Driver {
         writable: None,
         problem: Some("hanse_copy_problem"),
         copy_now: Some("/copy"),
+        handover: Some("hanse_copy_handover"),
+        timeline: None,
+        connected: None,
+        diverged: Some("hanse_copy_diverged"),
+        busy: Some("hanse_copy_busy"),
     },
     consistency: "Live",
 };
 
 const CLAIM: &str = "PersistentVolumeClaim";
-const NODE: &str = "kubernetes.io/hostname";
 const MAX_CLAIMS: usize = 16;
 const MOVER_WAVE: u8 = LAST_PASSIVE_WAVE + 1;
 
@@ -144,18 +149,33 @@ fn pod_with_claims(manifest: &Manifest) -> Option<&'static str> {
     pointer.filter(|_| mounts || has_templates)
 }
 
-/// Keeps pods with claims on the mover's node, to which the volumes are attached.
 fn patch(manifest: &Manifest, object: &mut Value, site: &Site<'_>) {
-    let Some(pod) = pod_with_claims(manifest).and_then(|it| object.pointer_mut(it)) else {
+    if let Some(pointer) = pod_with_claims(manifest) {
+        guard::add(object, pointer, site, &security(site.spec));
+    }
+}
+
+/// Puts the orders into the mover's Secret, so that the end of a consent restarts no pod. A `resync` does restart the mover: a running
+/// pod would get the Secret a minute late.
+pub(super) fn obey(object: &mut Value, site: &Site<'_>, orders: Orders) {
+    if object["metadata"]["name"] != object_name(site.key) {
         return;
-    };
-    let term =
-        json!({"topologyKey": NODE, "labelSelector": {"matchLabels": {DATA_LABEL: site.key.id()}}});
-    prepend(
-        object_at(pod, &["affinity", "podAffinity"]),
-        "requiredDuringSchedulingIgnoredDuringExecution",
-        term,
-    );
+    }
+    let discard = orders.discard.map(|epoch| epoch.0.to_string());
+    if object["kind"] == "Secret" {
+        for (key, value) in [
+            ("adopt", orders.adopt.map(|epoch| epoch.0.to_string())),
+            ("expect", orders.expects_data.then(|| "true".to_owned())),
+            ("discard", discard),
+        ] {
+            if let Some(value) = value {
+                object_at(object, &["stringData"])[key] = json!(value);
+            }
+        }
+    } else if let Some(epoch) = discard.filter(|_| object["kind"] == "Deployment") {
+        let annotations = object_at(object, &["spec", "template", "metadata", "annotations"]);
+        annotations["hanse.dev/resync"] = json!(epoch);
+    }
 }
 
 fn add(site: &Site<'_>) -> Vec<Value> {
@@ -195,11 +215,13 @@ fn mover(site: &Site<'_>, claims: &[Claim<'_>]) -> Value {
     let annotations = json!({WAVE_ANNOTATION: MOVER_WAVE.to_string(), STOP_ANNOTATION: "None"});
     // A new circle means a new password, which a running pod would get a minute late.
     let circle = json!({"hanse.dev/circle": site.spec.sealed.as_ref().map(|it| it.circle.to_string()).unwrap_or_default()});
+    let mut pod_labels = labels.clone();
+    pod_labels[DATA_NODE_LABEL] = json!(site.key.id());
     json!({
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name, "annotations": annotations},
         "spec": {
             "replicas": u8::from(site.role != Role::Diverged), "strategy": {"type": "Recreate"}, "selector": {"matchLabels": labels},
-            "template": {"metadata": {"labels": labels, "annotations": circle}, "spec": mover_pod(site, claims)},
+            "template": {"metadata": {"labels": pod_labels, "annotations": circle}, "spec": mover_pod(site, claims)},
         },
     })
 }
@@ -240,6 +262,7 @@ fn mover_pod(site: &Site<'_>, claims: &[Claim<'_>]) -> Value {
         "terminationGracePeriodSeconds": 2,
     });
     inherit_scheduling(&mut pod, site.spec);
+    pod["affinity"]["podAffinity"][REQUIRED] = json!([beside(DATA_NODE_LABEL, &site.key.id())]);
     pod
 }
 
@@ -249,7 +272,7 @@ fn application_pods(spec: &WorkloadSpec) -> impl Iterator<Item = (&Manifest, &Js
     manifests.filter_map(|it| Some((it, it.object().pointer(pod_with_claims(it)?)?)))
 }
 
-/// Lets the mover run only where the application may run, and beside it if the application runs already.
+/// Lets the mover run only where the application may run, and beside pods that were started without `spec.data`.
 fn inherit_scheduling(mover: &mut Value, spec: &WorkloadSpec) {
     let Some((manifest, pod)) = application_pods(spec).next() else {
         return;

@@ -229,7 +229,7 @@ pub fn has_same_pods(one: &Value, other: &Value) -> bool {
 }
 
 /// Whether a new fence would do harm. Where no pod is ready, the old fence may be the cause. The pods of a Job cannot change.
-fn has_pods_to_spare(live: &Value) -> bool {
+pub(crate) fn has_pods_to_spare(live: &Value) -> bool {
     let status = &live["status"];
     let ready = status["readyReplicas"]
         .as_u64()

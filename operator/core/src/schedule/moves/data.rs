@@ -8,10 +8,11 @@ use super::{
 };
 use crate::{
     command::PlacementChange,
-    data::{CopyReport, Lineage, lost_writes},
+    data::{Choice, CopyReport, Lineage, Role, lost_writes},
     grant::consent,
     id::MemberName,
     jurisdiction::allows,
+    level::Level,
     reason::Reason,
     report::PlacementPhase,
     schedule::{
@@ -32,7 +33,12 @@ pub(crate) fn primary(context: &WorkloadContext<'_>, rules: &DataRules) -> Selec
     };
     let source = &lineage.source;
     let is_placed = context.placed.contains_key(source);
-    if context.may_host(source) && (is_placed || !context.view.is_unresponsive(source)) {
+    let choice = context.view.state.choice(context.key);
+    if let Some(choice) = choice.filter(|choice| choice.accepts_loss) {
+        return replace(context, source, choice);
+    }
+    let may_stay = context.may_host(source) && choice.is_none();
+    if may_stay && (is_placed || !context.view.is_unresponsive(source)) {
         return start(context, source, Reason::WorkloadChanged);
     }
     let is_standby = context.is_standby(source);
@@ -68,8 +74,8 @@ fn start(context: &WorkloadContext<'_>, member: &MemberName, reason: Reason) -> 
 fn demote(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -> Selection {
     let (source, successors) = (&lineage.source, successors(context));
     let accepts = accepts_specification(context, source);
-    if accepts == Some(true) && successors.iter().any(|(_, copy)| copy.is_current) {
-        let wanted = Desired::stop(reasons::for_leaving(context, source));
+    if accepts == Some(true) && takers(context).iter().any(|(_, copy)| copy.keeps_up()) {
+        let wanted = Desired::stop(reason_to_leave(context, source));
         let waits = format!("{source} hands its data over");
         return ([(source.clone(), wanted)].into(), Some(waits));
     }
@@ -95,17 +101,14 @@ fn demote(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -
 
 /// Starts the first follower that has all writes. Returns to the source if no follower keeps up.
 fn hand_over(context: &WorkloadContext<'_>, source: &MemberName) -> Selection {
-    let (successors, handover) = (
-        successors(context),
-        context.view.state.handover(context.key),
-    );
-    let mut copies = successors.iter();
-    if let Some((name, _)) =
-        copies.find(|(_, it)| handover.is_some() && it.complete_for == handover)
-    {
-        return start(context, name, reasons::for_leaving(context, source));
+    let (takers, handover) = (takers(context), context.view.state.handover(context.key));
+    let mut copies = takers.iter();
+    if let Some((name, _)) = copies.find(|(_, copy)| has_last_writes(context, source, copy)) {
+        return start(context, name, reason_to_leave(context, source));
     }
-    let is_stalled = successors.iter().all(|(_, copy)| !copy.is_current);
+    let is_stalled = takers
+        .iter()
+        .all(|(_, copy)| !copy.is_current && !copy.is_busy);
     if is_stalled && may_hold_data(context, source) {
         return start(context, source, Reason::WorkloadChanged);
     }
@@ -117,13 +120,90 @@ fn hand_over(context: &WorkloadContext<'_>, source: &MemberName) -> Selection {
     (DesiredShares::new(), Some(waits))
 }
 
+/// Whether a follower has every write of a source that has stopped: its log has reached the source's last position, or it has made a copy
+/// for this handover. Only a source of an earlier release reports no position.
+fn has_last_writes(context: &WorkloadContext<'_>, source: &MemberName, copy: &CopyReport) -> bool {
+    let Some(handover) = context.view.state.handover(context.key) else {
+        return false;
+    };
+    let driver = context.workload.spec.driver();
+    let has_position = driver.is_some_and(|driver| driver.probe.position.is_some())
+        && context.view.soft.reports.is_some()
+        && context
+            .view
+            .member(source)
+            .is_some_and(|row| row.level >= Level::SAFE_DATA);
+    if !has_position {
+        return copy.complete_for == Some(handover);
+    }
+    report_of(context, source).is_some_and(|last| {
+        last.complete_for == Some(handover)
+            && (copy.timeline, copy.position) >= (last.timeline, last.position)
+    })
+}
+
+fn reason_to_leave(context: &WorkloadContext<'_>, source: &MemberName) -> Reason {
+    match context.view.state.choice(context.key) {
+        Some(_) if context.may_host(source) => Reason::MemberExcluded {
+            member: source.clone(),
+            message: "the workload's owner has promoted another copy".to_owned(),
+        },
+        Some(_) | None => reasons::for_leaving(context, source),
+    }
+}
+
+/// Starts the very copy that the owner has chosen, and whose loss the owner has accepted. A running source stops first.
+fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) -> Selection {
+    let Some(chosen) = choice.member.as_ref().or_else(|| successor(context)) else {
+        return (DesiredShares::new(), Some(reasons::no_host(context)));
+    };
+    let as_of_ms = copy_in(context, chosen).and_then(|copy| copy.as_of_ms);
+    let is_diverged = context.view.state.role(context.key, chosen) == Some(Role::Diverged);
+    let obstacle = if !can_take_over(context, chosen) {
+        Some("is cordoned, tainted, silent or full")
+    } else if as_of_ms < choice.after_ms && !is_diverged {
+        Some("does not report the copy that was chosen")
+    } else {
+        None
+    };
+    if let Some(obstacle) = obstacle {
+        let waits = format!(
+            "{chosen} is to replace {source}, but {obstacle}: let it take over, or choose another copy with `kubectl hanse promote`"
+        );
+        return (DesiredShares::new(), Some(waits));
+    }
+    let loss = Reason::DataLost {
+        member: source.clone(),
+        after_ms: as_of_ms.or(choice.after_ms),
+    };
+    let (mut desired, waits) = start(context, chosen, loss.clone());
+    if context.placed.contains_key(source) {
+        // A source that refuses the workload cannot stay as a standby.
+        let refuses = context.view.holds_lease(source)
+            && accepts_specification(context, source) == Some(false);
+        let reason = if refuses {
+            loss
+        } else {
+            reason_to_leave(context, source)
+        };
+        desired.insert(source.clone(), Desired::stop(reason));
+    }
+    (desired, waits)
+}
+
 /// Replaces a lost source by the newest copy, if that is within `maxLoss` or the user accepts the loss.
 fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -> Selection {
     let (source, successors) = (&lineage.source, successors(context));
     let newest = successors.first();
-    if let Some(name) = blocked_follower(context).filter(|_| newest.is_none()) {
+    let absence = if context.view.holds_lease(source) {
+        "has its data and cannot host it"
+    } else {
+        "is lost"
+    };
+    let blocked = blocked_follower(context);
+    if let Some(name) = blocked.filter(|_| newest.is_none()) {
         let waits = format!(
-            "{source} is lost, and {name} has a copy but is cordoned, tainted, silent or full: let it take over"
+            "{source} {absence}, and {name} has a copy but is cordoned, tainted, silent or full: let it take over"
         );
         return (DesiredShares::new(), Some(waits));
     }
@@ -142,7 +222,11 @@ fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules
             None => "no follower reports a copy".to_owned(),
         };
         let accept = how_to_accept(context, after_ms);
-        let waits = format!("{source} is lost, and {copy}: wait for {source}, or {accept}");
+        let newer = blocked.map_or_else(String::new, |name| {
+            format!("; {name} has a newer copy but is cordoned, tainted, silent or full")
+        });
+        let waits =
+            format!("{source} {absence}, and {copy}{newer}: wait for {source}, or {accept}");
         return (DesiredShares::new(), Some(waits));
     }
     let Some(successor) = successor(context) else {
@@ -167,7 +251,7 @@ pub(crate) fn follower_rows(
 ) -> (Vec<PlacementChange>, bool) {
     let wanted = standby::wanted(context);
     let mut usable: Vec<_> = followers(context)
-        .filter(|it| context.may_host(it))
+        .filter(|name| context.may_host(name) && !has_diverged(context, name))
         .collect();
     let missing = wanted.saturating_sub(usable.len());
     let Some(primary) = context
@@ -175,6 +259,8 @@ pub(crate) fn follower_rows(
         .keys()
         .next()
         .filter(|_| !moves(context, desired))
+        // A primary that has lost its volumes leaves the last copy in a follower.
+        .filter(|primary| report_of(context, primary).is_none_or(|own| own.problem.is_none()))
     else {
         return (Vec::new(), missing > 0);
     };
@@ -188,7 +274,7 @@ pub(crate) fn follower_rows(
         .filter(|name| {
             forbids_copy(context, name)
                 || context.verdicts.refusing.contains_key(*name)
-                || kept.is_some_and(|kept| !kept.contains(name))
+                || kept.is_some_and(|kept| !kept.contains(name)) && !has_diverged(context, name)
         });
     let mut rows: Vec<_> = surplus
         .filter_map(|name| standby::row(context, name, false))
@@ -258,38 +344,83 @@ fn successor<'a>(context: &'a WorkloadContext<'_>) -> Option<&'a MemberName> {
         .or_else(|| context.shortlist.first())
 }
 
-/// A living follower with a copy. While there is no successor, it cannot take over.
+/// A living follower that cannot take over, and whose copy is newer than that of every follower that can.
 fn blocked_follower<'a>(context: &'a WorkloadContext<'_>) -> Option<&'a MemberName> {
-    followers(context)
-        .find(|name| context.view.holds_lease(name) && copy_in(context, name).is_some())
+    let mut living = copies(context).into_iter();
+    let (name, _) =
+        living.find(|(name, copy)| context.view.holds_lease(name) && copy.as_of_ms.is_some())?;
+    (!can_take_over(context, name)).then_some(name)
 }
 
-/// The followers that can take over, the newest copy first.
-fn successors<'a>(context: &'a WorkloadContext<'_>) -> Vec<(&'a MemberName, CopyReport)> {
+fn can_take_over(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    context.may_host(name) && !context.view.is_unresponsive(name) && context.has_room(name)
+}
+
+/// The followers with their reports, the newest copy first. A position counts only within its timeline.
+fn copies<'a>(context: &'a WorkloadContext<'_>) -> Vec<(&'a MemberName, CopyReport)> {
     let mut copies: Vec<_> = followers(context)
-        .filter(|name| context.may_host(name) && !context.view.is_unresponsive(name))
-        .filter(|name| context.has_room(name))
-        .filter_map(|name| Some((name, copy_in(context, name)?)))
+        .filter_map(|name| Some((name, report_of(context, name)?)))
         .collect();
-    copies.sort_by_key(|(_, copy)| Reverse((copy.position, copy.as_of_ms)));
+    // A host of an earlier release reports no timeline.
+    let has_timelines = copies
+        .iter()
+        .all(|(_, copy)| copy.timeline > 0 || copy.position == 0);
+    copies.sort_by_key(|(_, copy)| {
+        let timeline = if has_timelines { copy.timeline } else { 0 };
+        Reverse((timeline, copy.position, copy.as_of_ms))
+    });
     copies
 }
 
-/// The complete copy that a follower reports. A simulation has no reports, and supposes a copy without lag.
+/// The followers that can take over after a loss, the newest copy first.
+fn successors<'a>(context: &'a WorkloadContext<'_>) -> Vec<(&'a MemberName, CopyReport)> {
+    let mut copies = copies(context);
+    copies.retain(|(name, copy)| copy.as_of_ms.is_some() && can_take_over(context, name));
+    copies
+}
+
+/// The followers to which the source may hand over.
+fn takers<'a>(context: &'a WorkloadContext<'_>) -> Vec<(&'a MemberName, CopyReport)> {
+    let choice = context.view.state.choice(context.key);
+    let chosen = choice.and_then(|choice| choice.member.as_ref());
+    let mut copies = copies(context);
+    copies.retain(|(name, _)| {
+        chosen.is_none_or(|chosen| chosen == *name)
+            && can_take_over(context, name)
+            && !has_diverged(context, name)
+    });
+    copies
+}
+
+/// Whether a follower reports writes that the source lacks.
+fn has_diverged(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    let lineage = context.view.state.lineage(context.key);
+    let source = lineage.filter(|lineage| context.placed.contains_key(&lineage.source));
+    let source = source.and_then(|lineage| report_of(context, &lineage.source));
+    report_of(context, name).is_some_and(|copy| copy.has_diverged(source.as_ref()))
+}
+
+/// The complete copy that a follower reports.
 fn copy_in(context: &WorkloadContext<'_>, name: &MemberName) -> Option<CopyReport> {
+    report_of(context, name).filter(|copy| copy.as_of_ms.is_some())
+}
+
+/// A member's report about its data in its present role. A simulation has no reports, and supposes a copy without lag.
+fn report_of(context: &WorkloadContext<'_>, name: &MemberName) -> Option<CopyReport> {
+    let state = context.view.state;
     let Some(reports) = context.view.soft.reports else {
         return Some(CopyReport {
-            as_of_ms: Some(context.view.state.time_ms),
+            as_of_ms: Some(state.time_ms),
             is_current: true,
-            complete_for: context.view.state.handover(context.key),
+            complete_for: state.handover(context.key),
             ..CopyReport::default()
         });
     };
     let report = reports.get(context.key, name)?;
-    let is_valid = context.view.state.prepared.get(context.key, name) == Some(&report.epoch)
+    let placed = context.placed.get(name).map(|row| &row.epoch);
+    let is_valid = placed.or_else(|| state.prepared.get(context.key, name)) == Some(&report.epoch)
         && report.phase != PlacementPhase::Refused;
-    let copy = report.copy.as_deref().filter(|it| it.as_of_ms.is_some());
-    copy.filter(|_| is_valid).cloned()
+    report.copy.as_deref().filter(|_| is_valid).cloned()
 }
 
 fn forbids_copy(context: &WorkloadContext<'_>, name: &MemberName) -> bool {

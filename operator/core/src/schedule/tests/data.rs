@@ -1,5 +1,7 @@
 //! `spec.data`: the primary moves only to a member that has its data.
 
+mod decisions;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -182,12 +184,14 @@ fn the_newest_copy_takes_over_and_the_old_primary_keeps_its_data_until_a_resync(
     assert_eq!(federation.role("acme-1"), Some(Role::Diverged));
     federation.edit_data(|rules| rules.resync = [(member.clone(), epoch)].into());
     assert_eq!(
-        federation.state.removals.get(&key(), &member).unwrap().keep,
-        Keep::Nothing
+        federation.role("acme-1"),
+        Some(Role::Follower { handover: None })
     );
-    federation.in_ledger(State::suppose_removed);
-    federation.come(&key(), "acme-3", PlacementPhase::Ready);
-    assert_eq!(federation.step(), "acme-1 is ready (ready to take over)");
+    let orders = federation.state.orders(&key(), &member);
+    assert_eq!(
+        orders.discard,
+        federation.state.prepared.get(&key(), &member).copied()
+    );
 }
 
 #[test]

@@ -1,0 +1,240 @@
+//! The owner's decisions about the data of a workload, and the memory of where a deleted workload left its data.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Keep, Rejection, State};
+use crate::{
+    data::{Choice, DataDecision, Lineage, Orders},
+    id::{Epoch, MemberName, WorkloadKey},
+    level::Level,
+    workload::{DataDriver, Departure, WorkloadSpec},
+};
+
+/// The time in which a choice may stop a running primary. The planner acts on it within a second, unless the chosen member has just
+/// become unfit.
+const CHOICE_MS: u64 = 2 * 60 * 1_000;
+
+/// The deleted workloads whose last primary is remembered. The oldest go first.
+const MAX_FORMER_SOURCES: usize = 1_000;
+
+/// The last primary of a deleted workload whose claims were kept.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct FormerSource {
+    deleted: Epoch,
+    member: MemberName,
+    /// Whether it never had a follower, so that it may have had no data either.
+    may_be_empty: bool,
+}
+
+fn invalid<T>(reason: String) -> Result<T, Rejection> {
+    Err(Rejection::Invalid { reason })
+}
+
+impl State {
+    pub(crate) fn decide_data(
+        &mut self,
+        index: u64,
+        key: &WorkloadKey,
+        decision: DataDecision,
+    ) -> Result<(), Rejection> {
+        let Some(lineage) = self.lineage(key) else {
+            return invalid("it has no `spec.data`, or has not run yet".to_owned());
+        };
+        let (epoch, member, accepts_loss, after_ms) = match decision {
+            DataDecision::Resync { epoch, member } => {
+                return self.resync_safely(index, key, member, epoch);
+            }
+            DataDecision::HandOver { epoch, member } => (epoch, Some(member), false, None),
+            DataDecision::Promote {
+                epoch,
+                member,
+                after_ms,
+            } => (epoch, member, true, after_ms),
+        };
+        let choice = Choice {
+            epoch,
+            until_ms: self.time_ms.saturating_add(CHOICE_MS),
+            member,
+            accepts_loss,
+            after_ms,
+        };
+        self.check_choice(key, lineage, &choice)?;
+        let is_source = choice.member.as_ref() == Some(&lineage.source);
+        if let Some(consents) = self.lineage_mut(key).map(|lineage| &mut lineage.consents) {
+            if is_source {
+                consents.adopt = Some(Epoch(index));
+                consents.discard.clear();
+            }
+            consents.choice = (!is_source).then_some(choice);
+        }
+        Ok(())
+    }
+
+    fn check_choice(
+        &self,
+        key: &WorkloadKey,
+        lineage: &Lineage,
+        choice: &Choice,
+    ) -> Result<(), Rejection> {
+        if self.loss_epoch(lineage) != Some(choice.epoch) {
+            return invalid("its primary has changed, or was lost or came back meanwhile: look at its status again".to_owned());
+        }
+        let Some(member) = &choice.member else {
+            return Ok(());
+        };
+        if !self.holds_lease(member) {
+            return invalid(format!("{member} is lost: wait until it is back"));
+        }
+        // After a loss, any member may have kept claims with the data. Its mover checks them.
+        if !choice.accepts_loss && self.prepared.get(key, member).is_none() {
+            return invalid(format!("{member} is no follower"));
+        }
+        if !choice.accepts_loss && (lineage.has_own_writes(member) || !self.is_primary_up(key)) {
+            return invalid(format!(
+                "no running primary can hand its data over to {member}"
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn holds_lease(&self, member: &MemberName) -> bool {
+        let row = self.members.get(member);
+        row.is_some_and(|row| row.lease.is_held())
+    }
+
+    /// `status.data.epoch`.
+    fn loss_epoch(&self, lineage: &Lineage) -> Option<Epoch> {
+        let source = self.members.get(&lineage.source)?;
+        Some(lineage.epoch_under(source.lease.epoch()))
+    }
+
+    /// Whether the source is placed and holds its lease. Otherwise a follower may have the last copy.
+    pub(super) fn is_primary_up(&self, key: &WorkloadKey) -> bool {
+        self.lineage(key).is_some_and(|lineage| {
+            self.placements.get(key, &lineage.source).is_some() && self.holds_lease(&lineage.source)
+        })
+    }
+
+    /// The owner's choice of the next primary, while it holds.
+    pub(crate) fn choice(&self, key: &WorkloadKey) -> Option<&Choice> {
+        let lineage = self.lineage(key)?;
+        lineage.consents.choice.as_ref().filter(|choice| {
+            self.loss_epoch(lineage) == Some(choice.epoch)
+                && (self.time_ms <= choice.until_ms || !self.is_primary_up(key))
+        })
+    }
+
+    /// Whether the owner has given up the last writes of the source.
+    pub(super) fn is_given_up(&self, key: &WorkloadKey) -> bool {
+        self.choice(key).is_some_and(|choice| choice.accepts_loss)
+    }
+
+    /// Lets the primary's data replace a standby's. A mover keeps its files until the new copy is complete.
+    pub(super) fn resync_safely(
+        &mut self,
+        index: u64,
+        key: &WorkloadKey,
+        member: MemberName,
+        epoch: Epoch,
+    ) -> Result<(), Rejection> {
+        let is_source = self.lineage(key).is_some_and(|row| row.source == member);
+        if is_source || self.prepared.get(key, &member) != Some(&epoch) {
+            return invalid(format!(
+                "the copy in {member} has changed meanwhile: look at its status again"
+            ));
+        }
+        if !self.is_primary_up(key) || self.choice(key).is_some() {
+            return invalid(format!(
+                "its primary is lost or is being replaced, so {member} may have the last good copy"
+            ));
+        }
+        if !self.holds_lease(&member) || self.removals.get(key, &member).is_some() {
+            return invalid(format!(
+                "{member} is lost or has not stopped yet: try again"
+            ));
+        }
+        let Some(spec) = self.workloads.get(key).map(|row| row.spec.clone()) else {
+            return Ok(());
+        };
+        let driven = spec.manifests.iter().find(|found| spec.is_driven(found));
+        if let Some(why) = driven.and_then(|cluster| cluster.retention(Departure::Moved)) {
+            return invalid(format!(
+                "{member} must delete its Cluster, but {why}: remove that annotation first"
+            ));
+        }
+        let has_mover = spec.data.as_ref().map(|data| data.driver) == Some(DataDriver::Volumes);
+        let row = self.members.get(&member);
+        if !has_mover || row.is_some_and(|row| row.level < Level::SAFE_DATA) {
+            self.resync(index, key, member);
+            return Ok(());
+        }
+        self.prepared
+            .insert(key.clone(), member.clone(), Epoch(index));
+        if let Some(lineage) = self.lineage_mut(key) {
+            lineage.diverged.remove(&member);
+            lineage.consents.discard.insert(member, Epoch(index));
+        }
+        Ok(())
+    }
+
+    /// The consents for one host of a workload.
+    pub(crate) fn orders(&self, key: &WorkloadKey, member: &MemberName) -> Orders {
+        let Some(lineage) = self.lineage(key) else {
+            return Orders::default();
+        };
+        let adopt = lineage.consents.adopt.filter(|_| lineage.source == *member);
+        // An earlier level records no consent for a first start. Only a primary that was ready gets followers.
+        let has_run = self.level >= Level::SAFE_DATA || self.prepared.of(key).next().is_some();
+        Orders {
+            adopt,
+            expects_data: adopt.is_none() && has_run,
+            discard: lineage.consents.discard.get(member).copied(),
+        }
+    }
+
+    /// Remembers the source of a workload that is being deleted, if claims stay there.
+    pub(super) fn remember_source(&mut self, index: u64, key: &WorkloadKey, keep: Keep) {
+        let Some(row) = self.workloads.get(key) else {
+            return;
+        };
+        let stays = keep != Keep::Nothing || outlives_deletion(&row.spec);
+        let Some(lineage) = row.lineage.as_ref().filter(|_| stays) else {
+            return;
+        };
+        if self.level < Level::SAFE_DATA {
+            return;
+        }
+        let former = FormerSource {
+            deleted: Epoch(index),
+            member: lineage.source.clone(),
+            may_be_empty: lineage.consents.adopt.is_some(),
+        };
+        self.former_sources.insert(key.clone(), former);
+        if self.former_sources.len() > MAX_FORMER_SOURCES {
+            let oldest = self.former_sources.iter().min_by_key(|(_, former)| *former);
+            if let Some(oldest) = oldest.map(|(key, _)| key.clone()) {
+                self.former_sources.remove(&oldest);
+            }
+        }
+    }
+
+    /// The lineage that a deleted workload of this name left, unless its source is revoked.
+    pub(super) fn take_former_lineage(&mut self, index: u64, key: &WorkloadKey) -> Option<Lineage> {
+        let former = self.former_sources.remove(key)?;
+        let is_revoked = self.members.get(&former.member)?.lease.is_revoked();
+        let mut lineage = Lineage::new(former.member, Epoch(index));
+        lineage.consents.adopt = former.may_be_empty.then_some(Epoch(index));
+        (!is_revoked).then_some(lineage)
+    }
+}
+
+/// Whether some data stays although `volumes.onDelete` is `Delete`.
+fn outlives_deletion(spec: &WorkloadSpec) -> bool {
+    spec.manifests.iter().any(|manifest| {
+        let has_data = manifest.has_claims() || spec.is_driven(manifest);
+        !manifest.object()["spec"]["volumeClaimTemplates"].is_null()
+            || has_data && manifest.retention(Departure::Deleted).is_some()
+    })
+}

@@ -1,0 +1,83 @@
+//! The decisions about data that only its owner may make, from the request to the orders of a host.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::id::{Epoch, MemberName};
+
+/// A decision, bound to the state that its user saw. Its JSON is the value of the annotation `hanse.dev/data-request`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[non_exhaustive]
+pub enum DataDecision {
+    /// The primary hands its data over to a follower, and loses nothing.
+    HandOver {
+        /// `status.data.epoch`.
+        epoch: Epoch,
+        /// The follower.
+        member: MemberName,
+    },
+    /// The volumes of a member start as they are.
+    Promote {
+        /// `status.data.epoch`.
+        epoch: Epoch,
+        /// `None` leaves the choice to the planner, if no member has a copy.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        member: Option<MemberName>,
+        /// The user gives up the writes after this time, in milliseconds since 1970. `None` gives up all writes.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        after_ms: Option<u64>,
+    },
+    /// The data in a standby is replaced by the primary's.
+    Resync {
+        /// The `epoch` of that copy in `status.data.copies`.
+        epoch: Epoch,
+        /// The standby.
+        member: MemberName,
+    },
+}
+
+/// The consents that hold until the next promotion.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[non_exhaustive]
+pub struct Consents {
+    /// The entry that let the source start with any volumes, empty volumes too. The first follower ends that consent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) adopt: Option<Epoch>,
+    /// The followers whose files the next copy may replace, each with the entry that allowed it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) discard: BTreeMap<MemberName, Epoch>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) choice: Option<Choice>,
+}
+
+/// The owner's choice of the next primary.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Choice {
+    /// The choice ends when the source loses or regains its lease.
+    pub(crate) epoch: Epoch,
+    /// A choice that has not stopped a running primary by this time never does, in milliseconds since 1970.
+    pub(crate) until_ms: u64,
+    pub(crate) member: Option<MemberName>,
+    pub(crate) accepts_loss: bool,
+    pub(crate) after_ms: Option<u64>,
+}
+
+/// The consents as one host receives them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[non_exhaustive]
+pub struct Orders {
+    /// The entry that lets this primary start with any volumes, once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub adopt: Option<Epoch>,
+    /// Whether the workload has had data, so that this member must not start from nothing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub expects_data: bool,
+    /// The entry that lets the next copy replace the files of this follower, once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub discard: Option<Epoch>,
+}

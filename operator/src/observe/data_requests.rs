@@ -1,0 +1,126 @@
+//! This owner's decisions about data: the annotation `hanse.dev/data-request` on a `FederatedWorkload`.
+//!
+//! The annotation is no part of the specification, so it works in every cluster of the owner and under `GitOps`. It is removed when the
+//! ledger has the decision, and replaced by the reason if the decision is rejected.
+
+use std::time::Duration;
+
+use hanse_core::{
+    command::Command,
+    data::DataDecision,
+    health::bounded,
+    id::WorkloadKey,
+    slice::{OwnedWorkload, PlacementPhase},
+    state::Outcome,
+};
+use hanse_crds::{FederatedWorkload, names};
+use kube::{Api, ResourceExt, api::Patch};
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    cluster::{Cluster, local::WatchedWorkloads, merging, optional, watched::ObjectKey},
+    uplink::Uplink,
+};
+
+/// The time between two looks at all workloads, whose statuses change all the time.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// A request that no leader answers in this time is not kept for later.
+const DECIDED_WITHIN: Duration = Duration::from_secs(20);
+
+/// Tries to write an answer. Each status update in between is a conflict.
+const ANSWER_TRIES: usize = 5;
+
+/// Observes until it is dropped.
+pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, objects: &WatchedWorkloads) {
+    let mut changes = objects.version();
+    loop {
+        changes.mark_unchanged();
+        for (at, object) in objects.all() {
+            let Ok(object) = object else { continue };
+            let request = object.annotations().get(names::DATA_REQUEST_ANNOTATION);
+            if let Some(request) = request.filter(|text| !text.starts_with(names::VOTE_REJECTED)) {
+                let outcome = decide(cluster, uplink, &at, request).await;
+                if let Some(answered) = answer(cluster, &at, request, outcome).await {
+                    objects.put(answered);
+                }
+                changes.mark_changed();
+            }
+        }
+        sleep(LOOK_EVERY).await;
+        if changes.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn decide(
+    cluster: &Cluster,
+    uplink: &Uplink,
+    (namespace, name): &ObjectKey,
+    request: &str,
+) -> Result<(), String> {
+    let decision: DataDecision = serde_json::from_str(request)
+        .map_err(|error| format!("it is no request of `kubectl hanse`: {error}"))?;
+    let workload: WorkloadKey = format!("{}/{namespace}/{name}", cluster.owner)
+        .parse()
+        .map_err(|error| format!("{error}"))?;
+    let slice = uplink.slice().borrow().clone();
+    let owned = slice.as_ref().and_then(|slice| slice.workload(&workload));
+    if matches!(decision, DataDecision::Resync { .. }) && !owned.is_some_and(has_sound_primary) {
+        return Err(
+            "its primary is not ready, so that member may have the last good copy".to_owned(),
+        );
+    }
+    let command = Command::DecideData { workload, decision };
+    match timeout(DECIDED_WITHIN, uplink.propose(command)).await {
+        Ok(Ok(Outcome::Accepted { .. })) => Ok(()),
+        Ok(Ok(Outcome::Rejected { rejection })) => Err(rejection.to_string()),
+        Ok(Err(_)) | Err(_) => Err(
+            "no leader has answered: see `status.data` once the federation has a quorum".to_owned(),
+        ),
+    }
+}
+
+/// A primary that has lost its volumes is not ready. The ledger knows no reports, so it cannot check this.
+fn has_sound_primary(owned: &OwnedWorkload) -> bool {
+    let source = owned.lineage.as_ref().map(|lineage| &lineage.source);
+    source
+        .and_then(|name| owned.hosts.get(name))
+        .is_some_and(|host| {
+            let report = host
+                .report
+                .as_ref()
+                .filter(|report| report.epoch == host.epoch);
+            report.is_some_and(|report| report.phase == PlacementPhase::Ready)
+        })
+}
+
+/// Removes the annotation or writes the rejection into it, unless its user has changed it meanwhile.
+async fn answer(
+    cluster: &Cluster,
+    (namespace, name): &ObjectKey,
+    request: &str,
+    outcome: Result<(), String>,
+) -> Option<FederatedWorkload> {
+    let api: Api<FederatedWorkload> = Api::namespaced(cluster.client.clone(), namespace);
+    let value = outcome
+        .err()
+        .map(|why| format!("{}{}", names::VOTE_REJECTED, bounded(&why)));
+    for _ in 0..ANSWER_TRIES {
+        let object = optional(api.get(name)).await.ok()??;
+        let asked = object.annotations().get(names::DATA_REQUEST_ANNOTATION);
+        if asked.is_none_or(|asked| asked != request) {
+            return Some(object);
+        }
+        let annotations = json!({names::DATA_REQUEST_ANNOTATION: value});
+        let metadata =
+            json!({"resourceVersion": object.resource_version(), "annotations": annotations});
+        let patch = Patch::Merge(json!({"metadata": metadata}));
+        if let Ok(answered) = optional(api.patch(name, &merging(), &patch)).await {
+            return answered;
+        }
+    }
+    None
+}
