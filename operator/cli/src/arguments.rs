@@ -56,6 +56,7 @@ enum Command {
     Uncordon(cordon::Uncordon),
     Drain(drain::Drain),
     Rebalance(rebalance::Rebalance),
+    Promote(data::Promote),
     AcceptLoss(data::AcceptLoss),
     Resync(data::Resync),
     Backup(backup::Backup),
@@ -106,6 +107,7 @@ impl Arguments {
                 let now = Timestamp::now();
                 rebalance::run(client, usual, &rebalance, now, streams).await
             }
+            Command::Promote(promote) => data::promote(client, usual, &promote, streams).await,
             Command::AcceptLoss(accept) => data::accept_loss(client, usual, &accept, streams).await,
             Command::Resync(resync) => data::resync(client, usual, &resync, streams).await,
             Command::Backup(backup) => backup::run(client, of_operator, &backup, streams).await,

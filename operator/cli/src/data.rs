@@ -1,54 +1,87 @@
-//! `kubectl hanse accept-loss` and `resync`: the two decisions about data that only a user may make. Each is bound to an epoch of the
-//! status, so that it holds for no later failure.
+//! `kubectl hanse promote`, `accept-loss` and `resync`: the decisions about data that only a user may make. Each is bound to an epoch of
+//! the status, so that it holds for no later failure.
+
+mod plan;
+mod request;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
 
 use clap::Args;
-use hanse_crds::{
-    CopyState, DataStatus, FederatedWorkload, FederatedWorkloadStatus, PlacementState,
-    condition::PLACED,
-};
-use kube::{
-    Api, Client,
-    api::{Patch, PatchParams},
-};
-use serde_json::{Map, Value, json};
+use kube::{Client, ResourceExt};
 
+use self::{plan::Plan, request::Workload};
 use crate::{
     confirm::confirm,
-    failure::{Asked, Failure},
-    federation::{self, WORKLOADS},
+    failure::Failure,
+    federation,
     output::Streams,
-    parsers::dns_label,
-    prose::clean,
-    question,
+    parsers::{dns_label, duration},
+    prose::{clean, first_few},
 };
+
+/// The workloads that a warning names.
+const NAMED_PRIMARIES: usize = 10;
+
+/// The arguments of each decision.
+#[derive(Debug, Args)]
+struct Common {
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    #[arg(value_name = "WORKLOAD")]
+    workload: String,
+    /// Do not ask for confirmation.
+    #[arg(short, long)]
+    yes: bool,
+    /// How long to wait for the result.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration)]
+    timeout: Duration,
+}
+
+/// Start the copy of a workload's data in one member as its primary.
+///
+/// A ready primary hands over to a current follower, and nothing is lost. Otherwise the command names the writes that will be missing.
+/// Naming the primary itself starts its volumes as they are, for example after you have restored them from a backup.
+#[derive(Debug, Args)]
+pub(crate) struct Promote {
+    #[command(flatten)]
+    common: Common,
+    /// The member with the copy.
+    #[arg(value_parser = dns_label)]
+    member: String,
+}
 
 /// Replace a lost primary by a copy that is older than `data.maxLoss`.
 ///
 /// The writes since that copy are missing afterwards. If the lost member returns, it keeps its data until `kubectl hanse resync`.
 #[derive(Debug, Args)]
 pub(crate) struct AcceptLoss {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
-    #[arg(value_name = "WORKLOAD")]
-    workload: String,
-    /// Do not ask for confirmation.
-    #[arg(short, long)]
-    yes: bool,
+    #[command(flatten)]
+    common: Common,
 }
 
-/// Delete the copy of a workload's data in one member, so that it can follow the primary again.
+/// Replace the data in one member by the primary's, so that it follows again.
 ///
-/// Use it on a former primary whose data has diverged, after you have saved the writes that you need, or on a follower that cannot catch up.
+/// Use it on a member whose data has diverged, after you have saved the writes that you need, or on a follower that cannot catch up.
+/// The primary must be ready.
 #[derive(Debug, Args)]
 pub(crate) struct Resync {
-    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
-    #[arg(value_name = "WORKLOAD")]
-    workload: String,
+    #[command(flatten)]
+    common: Common,
     /// The member with the copy.
     #[arg(value_parser = dns_label)]
     member: String,
-    /// Do not ask for confirmation.
-    #[arg(short, long)]
-    yes: bool,
+}
+
+pub(crate) async fn promote(
+    client: Client,
+    namespace: Option<&str>,
+    promote: &Promote,
+    streams: &mut Streams<'_>,
+) -> Result<(), Failure> {
+    let workload = Workload::read(client, namespace, &promote.common.workload).await?;
+    let plan = plan::promote(&workload.status, &promote.member);
+    carry_out(&workload, plan, &promote.common, streams).await
 }
 
 pub(crate) async fn accept_loss(
@@ -57,26 +90,9 @@ pub(crate) async fn accept_loss(
     accept: &AcceptLoss,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let workload = Workload::read(client, namespace, &accept.workload).await?;
-    let data = workload.data()?;
-    let primary = clean(&data.primary);
-    let mut conditions = workload.status.conditions.iter();
-    if !conditions.any(|it| it.type_ == PLACED && it.message.contains("kubectl hanse accept-loss"))
-    {
-        return Err(workload
-            .refusal("it does not wait for a loss to be accepted: see its condition Placed"));
-    }
-    let newest = data.copies.iter().filter_map(|it| it.as_of.as_ref()).max();
-    let lost = newest.map_or_else(
-        || "All its data".to_owned(),
-        |it| format!("Writes after {}", it.0),
-    );
-    let question = format!("{lost} in {primary} may be lost. Replace that primary? [y/N] ");
-    confirm(&question, accept.yes, streams)?;
-    workload.patch(json!({"acceptLoss": data.epoch})).await?;
-    streams.answer_line(&format!(
-        "the loss is accepted, and another member replaces {primary}"
-    ))
+    let workload = Workload::read(client, namespace, &accept.common.workload).await?;
+    let plan = plan::accept_loss(&workload.status);
+    carry_out(&workload, plan, &accept.common, streams).await
 }
 
 pub(crate) async fn resync(
@@ -85,92 +101,66 @@ pub(crate) async fn resync(
     resync: &Resync,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let workload = Workload::read(client, namespace, &resync.workload).await?;
-    let member = &resync.member;
-    let Some(copy) = workload
-        .data()?
-        .copies
-        .iter()
-        .find(|it| it.member == *member)
-    else {
-        return Err(workload.refusal(&format!(
-            "{member} has no copy of its data: see `status.data.copies`"
-        )));
-    };
-    let mut standbys = workload.status.standbys.iter();
-    if standbys.any(|it| it.member == *member && it.state == PlacementState::Lost) {
-        return Err(workload.refusal(&format!("{member} is lost: wait until it is back")));
-    }
-    let kind = match copy.state {
-        CopyState::Diverged => "the diverged data",
-        _ => "the copy",
-    };
-    confirm(
-        &format!("Delete {kind} in {member} permanently? [y/N] "),
-        resync.yes,
-        streams,
-    )?;
-    // Earlier entries are used up.
-    let mut entries: Map<_, _> = workload
-        .resyncs
-        .iter()
-        .map(|it| (it.clone(), Value::Null))
-        .collect();
-    entries.insert(member.clone(), json!(copy.epoch));
-    workload.patch(json!({"resync": entries})).await?;
-    streams.answer_line(&format!(
-        "{member} deletes {kind}, and follows again if a follower is missing"
-    ))
+    let workload = Workload::read(client, namespace, &resync.common.workload).await?;
+    let plan = plan::resync(&workload.status, &resync.member);
+    carry_out(&workload, plan, &resync.common, streams).await
 }
 
-/// A workload as it was read.
-struct Workload {
-    api: Api<FederatedWorkload>,
-    namespace: String,
-    name: String,
-    status: FederatedWorkloadStatus,
-    /// The members in `spec.data.resync`.
-    resyncs: Vec<String>,
+async fn carry_out(
+    workload: &Workload,
+    plan: Result<Plan, String>,
+    common: &Common,
+    streams: &mut Streams<'_>,
+) -> Result<(), Failure> {
+    let plan = plan.map_err(|why| workload.refusal(&why))?;
+    confirm_with(&plan.consequence, "Continue? [y/N] ", common.yes, streams)?;
+    let result = workload.decide(&plan, common.timeout).await?;
+    streams.answer_line(&result)
 }
 
-impl Workload {
-    async fn read(client: Client, namespace: Option<&str>, written: &str) -> Result<Self, Failure> {
-        let (namespace, name) = question::workload(namespace, written);
-        let api: Api<FederatedWorkload> = Api::namespaced(client, &namespace);
-        let asked = Asked::of("get", WORKLOADS).within(&namespace);
-        let object = federation::answer(asked, api.get(&name)).await?;
-        let resyncs = object
-            .spec
-            .data
-            .into_iter()
-            .flat_map(|it| it.resync.into_keys());
-        Ok(Self {
-            api,
-            namespace,
-            name,
-            status: object.status.unwrap_or_default(),
-            resyncs: resyncs.collect(),
-        })
+/// Shows `warning` even with `--yes`, and then asks `question`.
+pub(crate) fn confirm_with(
+    warning: &str,
+    question: &str,
+    yes: bool,
+    streams: &mut Streams<'_>,
+) -> Result<(), Failure> {
+    if !warning.is_empty() {
+        streams.explain(&format!("{warning}\n"))?;
     }
+    confirm(question, yes, streams)
+}
 
-    fn data(&self) -> Result<&DataStatus, Failure> {
-        let data = self.status.data.as_ref();
-        data.ok_or_else(|| self.refusal("it has no `spec.data`, or has not run yet"))
+/// The warning about the workloads of this owner that would lose writes if `members` were revoked; empty if there is none.
+pub(crate) async fn primaries_in(client: &Client, members: &[String]) -> String {
+    if members.is_empty() {
+        return String::new();
     }
-
-    fn refusal(&self, why: &str) -> Failure {
-        Failure::Data {
-            workload: format!("{}/{}", self.namespace, self.name),
-            why: why.to_owned(),
+    let Ok(workloads) = federation::workloads(client, None).await else {
+        return "The workloads cannot be listed. Each primary of `spec.data` in a revoked member loses its last writes.".to_owned();
+    };
+    let mut primaries = Vec::new();
+    for workload in &workloads {
+        let data = workload
+            .status
+            .as_ref()
+            .and_then(|status| status.data.as_ref());
+        if let Some(data) = data.filter(|data| members.contains(&data.primary)) {
+            let (namespace, name) = (
+                workload.namespace().unwrap_or_default(),
+                workload.name_any(),
+            );
+            primaries.push(format!("{namespace}/{name} in {}", clean(&data.primary)));
         }
     }
-
-    async fn patch(&self, data: Value) -> Result<(), Failure> {
-        let patch = Patch::Merge(json!({"spec": {"data": data}}));
-        let asked = Asked::of("patch", WORKLOADS).within(&self.namespace);
-        let parameters = PatchParams::default();
-        federation::answer(asked, self.api.patch(&self.name, &parameters, &patch))
-            .await
-            .map(drop)
+    if primaries.is_empty() {
+        return String::new();
     }
+    let unlisted = primaries.len().saturating_sub(NAMED_PRIMARIES);
+    primaries.truncate(NAMED_PRIMARIES);
+    format!(
+        "These primaries lose the writes since their last copy: {}. So do the primaries of other owners there.\n\
+         To lose nothing, first drain the member, or move each primary with `kubectl hanse promote`.",
+        first_few(&primaries, unlisted)
+    )
 }

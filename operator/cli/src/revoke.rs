@@ -16,7 +16,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use crate::{
-    confirm::confirm,
+    data,
     failure::{Asked, Failure},
     federation::{self, MEMBERS},
     output::Streams,
@@ -58,7 +58,8 @@ pub(crate) async fn run(
             member: revoke.member.clone(),
         });
     }
-    confirm(&question(member, &members), revoke.yes, streams)?;
+    let warning = data::primaries_in(&client, std::slice::from_ref(&revoke.member)).await;
+    data::confirm_with(&warning, &question(member, &members), revoke.yes, streams)?;
     let api: Api<Member> = Api::all(client);
     request(&api, &revoke.member).await?;
     agreement(&api, namespace, revoke).await?;
@@ -185,6 +186,9 @@ mod tests {
                     json!({"apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadata",
                                    "metadata": {"name": "beta-us-1"}}),
                 )
+            }
+            ("GET", "/apis/hanse.dev/v1alpha1/federatedworkloads") => {
+                Reply::Json(json!({"metadata": {}, "items": []}))
             }
             _ => Reply::Never,
         })

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use crate::{
     confirm::confirm,
+    data,
     failure::{Asked, Failure},
     federation::{self, FEDERATIONS},
     output::Streams,
@@ -87,12 +88,22 @@ pub(crate) async fn expel(
     Expel { vote, yes }: &Expel,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let ballot = Ballot::new(client, "expel", vote).await?;
+    let ballot = Ballot::new(client.clone(), "expel", vote).await?;
+    let mut members = federation::members(&client).await.unwrap_or_default();
+    members.retain(|member| {
+        let owner = member
+            .status
+            .as_ref()
+            .and_then(|status| status.owner.as_ref());
+        owner == Some(&vote.owner) && !vote.withdraw
+    });
+    let members: Vec<_> = members.iter().map(ResourceExt::name_any).collect();
+    let warning = data::primaries_in(&client, &members).await;
     let question = format!(
         "With a majority all members of {} are revoked, and the workloads that they host move.\nVote to expel it? [y/N] ",
         vote.owner
     );
-    confirm(&question, *yes || vote.withdraw, streams)?;
+    data::confirm_with(&warning, &question, *yes || vote.withdraw, streams)?;
     streams.answer_line(
         &ballot
             .cast(

@@ -163,6 +163,16 @@ impl WorkloadRow {
             is_deleted.then(|| "was deleted in another cluster, and runs nowhere".to_owned())
         });
         let protected = status.conditions.iter().find(|it| it.type_ == PROTECTED);
+        let lacks_copy = protected
+            .filter(|found| found.status != ConditionStatus::True && workload.spec.data.is_some())
+            .map(|found| {
+                format!(
+                    "has no usable copy of its data ({}): {}",
+                    clean(&found.reason),
+                    clean(&found.message)
+                )
+            });
+        let at_risk = lacks_copy.or(at_risk);
         let protected = protected.map(|it| it.status == ConditionStatus::True);
         let generation = workload.metadata.generation;
         let (asked, has) = (workload.spec.failover.standby, status.standbys.len());

@@ -388,6 +388,31 @@ mod tests {
     }
 
     #[test]
+    fn a_workload_that_asked_for_copies_and_has_none_is_at_risk() {
+        let mut web = web();
+        web.spec.data = serde_json::from_str(r#"{"driver": "Volumes"}"#).unwrap();
+        testing::condition(
+            &mut web,
+            "Protected",
+            False,
+            "CopyFailing",
+            "b: a volume is full",
+        );
+        let shown = screen(Objects {
+            federation: federation(Quorum::Healthy, &["acme-eu-1", "beta-us-1", "gamma-ap-1"]),
+            members: three_members(),
+            workloads: vec![web],
+        });
+        assert_eq!(
+            shown.lines().take(2).collect::<Vec<_>>(),
+            [
+                "AT RISK",
+                "  - shop/web has no usable copy of its data (CopyFailing): b: a volume is full"
+            ]
+        );
+    }
+
+    #[test]
     fn a_new_federation_is_at_risk_until_three_vote() {
         insta::assert_snapshot!(screen(Objects {
             federation: federation(Quorum::Healthy, &["acme-eu-1"]),

@@ -1,0 +1,233 @@
+//! Turns the status of a workload into a decision, with its consequence in words. Pure. An error is the reason for a refusal.
+
+use hanse_core::{
+    data::DataDecision,
+    id::{Epoch, MemberName},
+};
+use hanse_crds::{
+    ConditionStatus, CopyState, CopyStatus, DataStatus, FederatedWorkloadStatus, PlacementState,
+    condition::{PLACED, PROTECTED},
+};
+
+use crate::prose::clean;
+
+#[derive(Debug, PartialEq)]
+pub(super) struct Plan {
+    pub(super) decision: DataDecision,
+    pub(super) consequence: String,
+    /// The primary at the time of the decision.
+    pub(super) primary: String,
+}
+
+fn data(status: &FederatedWorkloadStatus) -> Result<&DataStatus, String> {
+    let data = status.data.as_ref();
+    data.ok_or_else(|| "it has no `spec.data`, or has not run yet".to_owned())
+}
+
+fn epoch(number: i64) -> Epoch {
+    Epoch(number.cast_unsigned())
+}
+
+fn name(member: &str) -> Result<MemberName, String> {
+    member.parse().map_err(|error| format!("{error}"))
+}
+
+/// The copy in a member that holds its lease.
+fn living_copy<'a>(
+    status: &'a FederatedWorkloadStatus,
+    member: &str,
+) -> Result<&'a CopyStatus, String> {
+    let mut standbys = status.standbys.iter();
+    if standbys.any(|row| row.member == member && row.state == PlacementState::Lost) {
+        return Err(format!("{member} is lost: wait until it is back"));
+    }
+    let copy = data(status)?
+        .copies
+        .iter()
+        .find(|copy| copy.member == member);
+    copy.ok_or_else(|| format!("{member} has no copy of its data: see `status.data.copies`"))
+}
+
+fn is_primary_ready(status: &FederatedWorkloadStatus, data: &DataStatus) -> bool {
+    let mut placements = status.placements.iter();
+    placements.any(|row| row.member == data.primary && row.state == PlacementState::Ready)
+}
+
+pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<Plan, String> {
+    let data = data(status)?;
+    let primary = clean(&data.primary);
+    if member == data.primary {
+        if is_primary_ready(status, data) {
+            return Err(format!("{member} is its primary already"));
+        }
+        return Ok(Plan {
+            decision: DataDecision::Promote {
+                epoch: epoch(data.epoch),
+                member: Some(name(member)?),
+                after_ms: None,
+            },
+            consequence: format!(
+                "{member} starts with its volumes as they are, even if these are empty. Each other copy stays until `kubectl hanse resync`."
+            ),
+            primary,
+        });
+    }
+    if !is_primary_ready(status, data) && data.copies.iter().all(|copy| copy.member != member) {
+        return Ok(Plan {
+            decision: DataDecision::Promote {
+                epoch: epoch(data.epoch),
+                member: Some(name(member)?),
+                after_ms: None,
+            },
+            consequence: format!(
+                "{member} is no follower. It replaces the primary, and starts if it has kept claims with the data: any write in {primary} may be lost."
+            ),
+            primary,
+        });
+    }
+    let copy = living_copy(status, member)?;
+    if let Some(exclusion) = status.excluded.iter().find(|row| row.member == member) {
+        return Err(format!(
+            "{member} cannot host it: {}",
+            clean(&exclusion.message)
+        ));
+    }
+    if copy.state == CopyState::Pending {
+        return Err(format!("{member} has no complete copy yet"));
+    }
+    let mut conditions = status.conditions.iter();
+    let is_copied =
+        conditions.any(|row| row.type_ == PROTECTED && row.status == ConditionStatus::True);
+    let keeps_up = copy.state == CopyState::Current && copy.message.is_empty();
+    // An application that is not ready can hand over too, if its data is being copied.
+    if keeps_up
+        && is_copied
+        && status
+            .placements
+            .iter()
+            .any(|row| row.member == data.primary && row.state != PlacementState::Lost)
+    {
+        return Ok(Plan {
+            decision: DataDecision::HandOver {
+                epoch: epoch(data.epoch),
+                member: name(member)?,
+            },
+            consequence: format!(
+                "{primary} stops, and {member} starts once it has the last writes. Nothing is lost."
+            ),
+            primary,
+        });
+    }
+    replacement(data, Some(copy))
+}
+
+/// Chooses the newest copy that can take over.
+pub(super) fn accept_loss(status: &FederatedWorkloadStatus) -> Result<Plan, String> {
+    let data = data(status)?;
+    let mut conditions = status.conditions.iter();
+    if !conditions
+        .any(|row| row.type_ == PLACED && row.message.contains("kubectl hanse accept-loss"))
+    {
+        return Err(
+            "it does not wait for a loss to be accepted: see its condition Placed".to_owned(),
+        );
+    }
+    let can_start = |copy: &&CopyStatus| {
+        matches!(copy.state, CopyState::Current | CopyState::Behind)
+            && status.excluded.iter().all(|row| row.member != copy.member)
+    };
+    let copies = data.copies.iter().filter(can_start);
+    replacement(data, copies.max_by_key(|copy| &copy.as_of))
+}
+
+/// The plan that starts `copy` in place of the primary, or an empty member if there is no copy.
+fn replacement(data: &DataStatus, copy: Option<&CopyStatus>) -> Result<Plan, String> {
+    let primary = clean(&data.primary);
+    let as_of = copy.and_then(|copy| copy.as_of.as_ref());
+    let starts = copy.map_or_else(
+        || "No member reports a copy that can start".to_owned(),
+        |copy| format!("The copy in {} replaces the primary", clean(&copy.member)),
+    );
+    let lost = match (as_of, copy) {
+        (Some(time), _) => format!("the writes after {} in {primary}", time.0),
+        (None, Some(_)) => format!("all writes in {primary} since the two diverged"),
+        (None, None) => format!("all data in {primary}"),
+    };
+    let mut lines = vec![format!("{starts}: {lost} may be lost.")];
+    for newer in data
+        .copies
+        .iter()
+        .filter(|other| other.as_of.as_ref() > as_of)
+    {
+        let time = newer.as_of.as_ref().map(|time| time.0).unwrap_or_default();
+        lines.push(format!(
+            "{} has a newer copy, of {time}, which it keeps until `kubectl hanse resync`.",
+            clean(&newer.member)
+        ));
+    }
+    Ok(Plan {
+        decision: DataDecision::Promote {
+            epoch: epoch(data.epoch),
+            member: copy.map(|copy| name(&copy.member)).transpose()?,
+            // The time of one copy varies by milliseconds from report to report, and the status has whole seconds.
+            after_ms: as_of.map(|time| (time.0.as_millisecond() - 1_000).max(0).cast_unsigned()),
+        },
+        consequence: lines.join("\n"),
+        primary,
+    })
+}
+
+pub(super) fn resync(status: &FederatedWorkloadStatus, member: &str) -> Result<Plan, String> {
+    let (data, copy) = (data(status)?, living_copy(status, member)?);
+    let primary = clean(&data.primary);
+    if !is_primary_ready(status, data) {
+        return Err(format!(
+            "its primary in {primary} is not ready, so {member} may have the last good copy: wait, or start that copy with `kubectl hanse promote`"
+        ));
+    }
+    let kind = match copy.state {
+        CopyState::Diverged => "The diverged data",
+        _ => "The copy",
+    };
+    Ok(Plan {
+        decision: DataDecision::Resync {
+            epoch: epoch(copy.epoch),
+            member: name(member)?,
+        },
+        consequence: format!(
+            "{kind} in {member} is deleted permanently, and replaced by the data in {primary}."
+        ),
+        primary,
+    })
+}
+
+impl Plan {
+    /// The result in words, once `status` shows it.
+    pub(super) fn result(&self, status: &FederatedWorkloadStatus) -> Option<String> {
+        let data = status.data.as_ref()?;
+        let chosen = match &self.decision {
+            DataDecision::Resync {
+                epoch: before,
+                member,
+            } => {
+                let mut copies = data.copies.iter();
+                return match copies.find(|copy| copy.member == member.as_str()) {
+                    None => Some(format!(
+                        "{member} deletes its data, and follows again if a follower is missing"
+                    )),
+                    Some(copy) => (epoch(copy.epoch) > *before)
+                        .then(|| format!("{member} follows {} again", self.primary)),
+                };
+            }
+            DataDecision::HandOver { member, .. } => Some(member),
+            DataDecision::Promote { member, .. } => member.as_ref(),
+            _ => None,
+        };
+        let has_started = match chosen {
+            Some(member) => data.primary == member.as_str(),
+            None => data.primary != self.primary,
+        };
+        (has_started && is_primary_ready(status, data))
+            .then(|| format!("the primary is ready in {}", clean(&data.primary)))
+    }
+}

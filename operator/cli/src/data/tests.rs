@@ -1,0 +1,98 @@
+use hanse_crds::{
+    ConditionStatus::{False, True},
+    FederatedWorkload, FederatedWorkloadStatus, PlacementState,
+};
+use serde_json::{Value, json};
+
+use super::{plan, primaries_in};
+use crate::testing::{self, FakeApi, Reply};
+
+/// The primary in `a` has this state. The copy in `b` is an hour newer than the copy in `c`.
+fn workload(primary: PlacementState, copies: &str) -> FederatedWorkload {
+    let copy = |member, time| json!({"member": member, "state": copies, "epoch": 5, "asOf": time});
+    let data = json!({
+        "primary": "a", "epoch": 9, "consistency": "Live",
+        "copies": [copy("b", "2026-01-01T11:00:00Z"), copy("c", "2026-01-01T10:00:00Z")],
+    });
+    let mut workload = FederatedWorkload::new(
+        "files",
+        serde_json::from_value(json!({"manifests": []})).unwrap(),
+    );
+    workload.metadata.namespace = Some("shop".into());
+    let placement = testing::placement("a", 1, 1, primary);
+    workload.status =
+        serde_json::from_value(json!({"data": data, "placements": [placement]})).unwrap();
+    workload
+}
+
+fn status(mut workload: FederatedWorkload) -> FederatedWorkloadStatus {
+    testing::status(&mut workload).clone()
+}
+
+fn decision(plan: Result<plan::Plan, String>) -> Value {
+    json!(plan.unwrap().decision)
+}
+
+#[test]
+fn accept_loss_names_the_copy_that_starts_and_the_newer_copy_that_cannot() {
+    let mut workload = workload(PlacementState::Lost, "Behind");
+    testing::condition(
+        &mut workload,
+        "Placed",
+        False,
+        "Unplaced",
+        "or `kubectl hanse accept-loss`",
+    );
+    let mut status = status(workload);
+    status.excluded = vec![testing::exclusion("b", "Cordoned", "it is cordoned")];
+    let plan = plan::accept_loss(&status).unwrap();
+    assert_eq!(
+        plan.consequence,
+        "The copy in c replaces the primary: the writes after 2026-01-01T10:00:00Z in a may be lost.\n\
+         b has a newer copy, of 2026-01-01T11:00:00Z, which it keeps until `kubectl hanse resync`."
+    );
+    assert_eq!(
+        json!(plan.decision),
+        json!({"promote": {"epoch": 9, "member": "c", "afterMs": 1_767_261_599_000_u64}})
+    );
+}
+
+#[test]
+fn promote_hands_over_only_while_the_data_is_being_copied() {
+    for (is_protected, verb) in [(True, "handOver"), (False, "promote")] {
+        let mut workload = workload(PlacementState::Ready, "Current");
+        testing::condition(&mut workload, "Protected", is_protected, "Any", "");
+        assert_eq!(
+            decision(plan::promote(&status(workload), "b"))[verb]["member"],
+            "b"
+        );
+    }
+}
+
+#[test]
+fn resync_needs_a_ready_primary() {
+    let ready = status(workload(PlacementState::Ready, "Behind"));
+    assert_eq!(
+        decision(plan::resync(&ready, "b")),
+        json!({"resync": {"epoch": 5, "member": "b"}})
+    );
+    for state in [PlacementState::Lost, PlacementState::Applied] {
+        let refusal = plan::resync(&status(workload(state, "Behind")), "b").unwrap_err();
+        assert!(
+            refusal.contains("b may have the last good copy"),
+            "{refusal}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_revocation_names_the_primaries_in_that_member() {
+    let list = json!({"metadata": {}, "items": [workload(PlacementState::Ready, "Current")]});
+    let api = FakeApi::new(move |_, _| Reply::Json(list.clone()));
+    let warning = primaries_in(&api.client(), &["a".to_owned()]).await;
+    assert!(
+        warning.contains("their last copy: shop/files in a."),
+        "{warning}"
+    );
+    assert_eq!(primaries_in(&api.client(), &["b".to_owned()]).await, "");
+}
