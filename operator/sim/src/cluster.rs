@@ -55,6 +55,8 @@ pub struct Cluster {
     idle_until: Duration,
     /// The revision it has acted on, and when there is more to do without another.
     seen: u64,
+    /// The Deployments whose pods run and are not ready.
+    unready: BTreeSet<Id>,
     due: Option<Duration>,
 }
 
@@ -69,6 +71,7 @@ impl Cluster {
             pods: BTreeMap::new(),
             idle_until: Duration::ZERO,
             seen: 0,
+            unready: BTreeSet::new(),
             due: None,
         }
     }
@@ -165,6 +168,13 @@ impl Cluster {
         }
     }
 
+    /// Lets the pods of these Deployments, and no others, fail their readiness probes.
+    pub fn fail_probes(&mut self, deployments: BTreeSet<Id>) {
+        if self.unready != deployments {
+            (self.unready, self.seen) = (deployments, 0);
+        }
+    }
+
     /// Does what is due.
     pub fn step(&mut self, now: Duration) {
         let is_due = self.due.is_some_and(|due| due <= now);
@@ -220,7 +230,8 @@ impl Cluster {
             store.let_go(id);
             return;
         }
-        let ready = if pods.ends.is_some() { 0 } else { pods.running };
+        let is_ready = pods.ends.is_none() && !self.unready.contains(id);
+        let ready = if is_ready { pods.running } else { 0 };
         let status = json!({
             "observedGeneration": object["metadata"]["generation"], "replicas": ready, "updatedReplicas": ready,
             "readyReplicas": ready, "availableReplicas": ready,

@@ -1,22 +1,25 @@
-//! Simulations with `spec.data`: each owner has a workload with a volume, and accepts each loss that it is asked to accept.
+//! Simulations with `spec.data`: each owner has a workload with a volume, and makes each decision that its status asks for.
+//!
+//! Until the simulation is calm, the owner also loses claims, deletes the workload and creates it again, and asks for a resync or a
+//! handover at any time.
 
 use std::time::Duration;
 
-use hanse_core::workload::GATEWAY_LABEL;
-use hanse_crds::{CopyState, FederatedWorkload, FederatedWorkloadStatus};
+use hanse_core::{id::WorkloadKey, workload::GATEWAY_LABEL};
+use hanse_crds::{CopyState, DataStatus, FederatedWorkload, FederatedWorkloadStatus, names};
 use kube::{
     Api,
-    api::{Patch, PatchParams, PostParams},
+    api::{DeleteParams, Patch, PatchParams, PostParams},
 };
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{
     api::store::Store,
-    clients::insist,
     cluster::author,
     member::SimulatedMember,
-    volumes::{GATEWAY, NAME, OPERATORS, id, start_pod},
+    seeded::Seeded,
+    volumes::{GATEWAY, NAME, OPERATORS, Volumes, id, start_pod},
     world::{GRACE_MS, OWNERS},
 };
 
@@ -45,7 +48,7 @@ fn workload() -> FederatedWorkload {
     });
     let spec = json!({
         "manifests": [claim, deployment], "placement": {"mode": "Single", "owners": OWNERS}, "failover": {"standby": 2},
-        "data": {"driver": "Volumes", "interval": "1s", "maxLoss": "11s"},
+        "data": {"driver": "Volumes", "interval": "1s", "maxLoss": "11s"}, "volumes": {"onMove": "Delete", "onDelete": "Retain"},
     });
     FederatedWorkload::new(
         NAME,
@@ -53,51 +56,108 @@ fn workload() -> FederatedWorkload {
     )
 }
 
-/// Creates the owner's workload, and does what `kubectl hanse accept-loss` and `resync` do. Never ends in a simulation with data.
+fn key_of(member: &SimulatedMember) -> WorkloadKey {
+    let key = format!("{}/shop/{NAME}", member.owner);
+    key.parse().expect("a valid key")
+}
+
+/// Keeps the owner's workload, and does what `kubectl hanse promote`, `accept-loss` and `resync` do. Never ends in a simulation with data.
 pub async fn run(member: &SimulatedMember) {
     if member.scene.with(|seen| seen.volumes.is_none()) {
         return;
     }
     let api: Api<FederatedWorkload> = Api::namespaced(member.api.client(), "shop");
-    insist(
-        async || match api.create(&PostParams::default(), &workload()).await {
-            Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => Ok(()),
-            created => created.map(drop),
-        },
-    )
-    .await;
+    let key = key_of(member);
     let as_person = PatchParams {
         field_manager: Some("kubectl-edit".to_owned()),
         ..PatchParams::default()
     };
+    let random = &member.orders;
+    let with_volumes =
+        |change: &dyn Fn(&mut Volumes)| member.scene.with(|seen| seen.volumes.as_mut().map(change));
+    // A request that fails is decided again.
     loop {
-        sleep(Duration::from_secs(2)).await;
-        let status = api.get(NAME).await.ok().and_then(|it| it.status);
-        if let Some(data) = status.and_then(decision) {
-            // A request that is refused is decided again.
-            let _ = api
-                .patch(
-                    NAME,
-                    &as_person,
-                    &Patch::Merge(json!({"spec": {"data": data}})),
-                )
-                .await;
+        let found = api.get_opt(NAME).await;
+        if matches!(found, Ok(None)) {
+            let _ = api.create(&PostParams::default(), &workload()).await;
         }
+        let is_calm = member.scene.with(|seen| seen.calm);
+        if !is_calm && random.chance(3) {
+            with_volumes(&|volumes| volumes.replace_claim(&key, random));
+        }
+        if !is_calm && random.chance(2) {
+            let _ = api.delete(NAME, &DeleteParams::default()).await;
+        }
+        let status = found
+            .ok()
+            .flatten()
+            .and_then(|object| object.status)
+            .unwrap_or_default();
+        let mut request = needed_decision(&status);
+        if request.is_none() && !is_calm && random.chance(10) {
+            request = status.data.as_ref().and_then(|data| whim(data, random));
+        }
+        if let Some(request) = request {
+            if request["promote"].is_object() && request["promote"]["afterMs"].is_null() {
+                with_volumes(&|volumes| volumes.give_up(&key));
+            }
+            let patch = Patch::Merge(as_patch(&request, random));
+            let _ = api.patch(NAME, &as_person, &patch).await;
+        }
+        sleep(Duration::from_secs(2)).await;
     }
 }
 
-fn decision(status: FederatedWorkloadStatus) -> Option<Value> {
-    let data = status.data?;
-    if status
-        .conditions
-        .iter()
-        .any(|it| it.message.contains("accept-loss"))
-    {
-        return Some(json!({"acceptLoss": data.epoch}));
+/// The decision that the status asks for.
+fn needed_decision(status: &FederatedWorkloadStatus) -> Option<Value> {
+    let data = status.data.as_ref()?;
+    let says = |words: &str| {
+        let mut conditions = status.conditions.iter();
+        conditions.any(|condition| condition.message.contains(words))
+    };
+    let is_refused = says("is not served");
+    if is_refused || says("accept-loss") || says("choose another copy") {
+        let living = data
+            .copies
+            .iter()
+            .filter(|copy| copy.state != CopyState::Lost);
+        let newest = living
+            .filter(|copy| copy.as_of.is_some())
+            .max_by_key(|copy| &copy.as_of);
+        let after_ms =
+            newest.and_then(|copy| Some(copy.as_of.as_ref()?.0.as_millisecond() - 1_000));
+        let member = newest
+            .map(|copy| &copy.member)
+            .or_else(|| is_refused.then_some(&data.primary));
+        return Some(
+            json!({"promote": {"epoch": data.epoch, "member": member, "afterMs": after_ms}}),
+        );
     }
     let diverged = data
         .copies
         .iter()
-        .find(|it| it.state == CopyState::Diverged)?;
-    Some(json!({"resync": {&diverged.member: diverged.epoch}}))
+        .find(|copy| copy.state == CopyState::Diverged)?;
+    Some(json!({"resync": {"epoch": diverged.epoch, "member": diverged.member}}))
+}
+
+/// A resync or a handover, whatever the state of the copy and of the primary.
+fn whim(data: &DataStatus, random: &Seeded) -> Option<Value> {
+    let copy = (!data.copies.is_empty()).then(|| random.pick(&data.copies))?;
+    Some(if random.chance(70) {
+        json!({"resync": {"epoch": copy.epoch, "member": copy.member}})
+    } else {
+        json!({"handOver": {"epoch": data.epoch, "member": copy.member}})
+    })
+}
+
+/// The annotation of a request. Some resyncs use the field in `spec.data`, which passes no check of the operator.
+fn as_patch(request: &Value, random: &Seeded) -> Value {
+    match request["resync"]["member"].as_str() {
+        Some(member) if random.chance(30) => {
+            json!({"spec": {"data": {"resync": {member: request["resync"]["epoch"]}}}})
+        }
+        _ => {
+            json!({"metadata": {"annotations": {names::DATA_REQUEST_ANNOTATION: request.to_string()}}})
+        }
+    }
 }

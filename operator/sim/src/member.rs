@@ -322,7 +322,7 @@ pub fn members(seed: u64, random: &Seeded, scene: &Scene, files: &Path) -> Vec<S
                 ..Attributes::default()
             },
             founds: at == 0,
-            is_quiet: random.chance(25),
+            is_quiet: random.chance(25) || scene.with(|seen| seen.volumes.is_some()),
             invites: invites(at),
             card: NetworkCard::default(),
             clock: MachineClock::new(&seeded("the clock")),

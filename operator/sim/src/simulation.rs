@@ -43,6 +43,8 @@ const RESTS_WITHIN: Duration = Duration::from_secs(90);
 
 /// How finely time is cut: what happens in one step on two hosts happens at the same time.
 const STEP: Duration = Duration::from_millis(4);
+/// The step of a simulation with data, whose races last seconds. It leaves time for more seeds.
+const DATA_STEP: Duration = Duration::from_millis(20);
 
 /// What came of a simulation in which nothing went wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -158,7 +160,11 @@ impl Simulation<'_> {
         let mut sim = turmoil::Builder::new()
             .rng_seed(seed)
             .enable_random_order()
-            .tick_duration(STEP)
+            .tick_duration(if scene.with(|seen| seen.volumes.is_some()) {
+                DATA_STEP
+            } else {
+                STEP
+            })
             .simulation_duration(Duration::MAX)
             .min_message_latency(Duration::from_millis(fastest))
             .max_message_latency(Duration::from_millis(slowest))
@@ -321,6 +327,9 @@ impl Simulation<'_> {
             one_acts(seen)?;
             if let Some(volumes) = &mut seen.volumes {
                 volumes.step(&seen.clusters, wall_clock().now_ms())?;
+                for (member, cluster) in &mut seen.clusters {
+                    cluster.fail_probes(volumes.unready_in(member));
+                }
             }
             if seen.siege.is_some() {
                 return Ok(());

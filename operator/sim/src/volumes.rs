@@ -1,11 +1,13 @@
 //! The volumes of a simulation: applications write to them, and movers copy them along the gateways' routes.
 //!
-//! It checks that each epoch has one primary, and that a new primary lacks only writes after a bound that the ledger reports.
+//! It checks that each epoch has one primary, that a new primary lacks only writes after a bound that the ledger reports, and that Hanse
+//! destroys the last copy of no other write.
+
+mod volume;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
 };
 
 use hanse_core::{
@@ -16,11 +18,14 @@ use hanse_core::{
     state::State,
 };
 use hanse_crds::names;
+use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
+use self::volume::{MoverStore, Orders, Problem, Volume};
 use crate::{
     api::store::{Deletion, Id, Store},
     cluster::{Cluster, author},
+    seeded::Seeded,
     world::OWNERS,
 };
 
@@ -74,14 +79,10 @@ pub struct Volumes {
     acknowledged: BTreeMap<WorkloadKey, (u64, BTreeSet<u64>)>,
     /// The reported bounds by the index of their entry; 0 if all writes may be lost.
     bounds: BTreeMap<(WorkloadKey, u64), u64>,
-}
-
-#[derive(Default)]
-struct Volume {
-    writes: BTreeSet<u64>,
-    /// The time of the last copy, while its mover follows.
-    as_of_ms: Option<u64>,
-    wants_copy: bool,
+    /// The workloads whose owner has asked for a start with any volume.
+    given_up: BTreeSet<WorkloadKey>,
+    /// The Deployments of the movers that refuse to serve, by member.
+    unready: BTreeMap<String, BTreeSet<Id>>,
 }
 
 /// The running pods of a workload in a member.
@@ -92,6 +93,7 @@ struct Running {
     serves: bool,
     /// The member to which the gateway leads a following mover.
     follows: Option<String>,
+    orders: Orders,
 }
 
 impl Volumes {
@@ -120,20 +122,30 @@ impl Volumes {
             return Ok(());
         }
         self.next_ms = now_ms + STEP_MS;
-        let mut running = BTreeMap::new();
+        let (mut running, mut deleted) = (BTreeMap::new(), Vec::new());
         for (member, cluster) in clusters {
-            cluster.while_up(|store| self.observe(store, member, cluster, &mut running));
+            cluster.while_up(|store| {
+                deleted.extend(self.observe_claims(store, member));
+                self.observe_pods(store, member, cluster, &mut running);
+            });
+        }
+        for (place, writes) in deleted {
+            self.check_destroyed(&place, &writes)?;
+        }
+        for (place, pods) in running.iter().filter(|(_, pods)| pods.serves) {
+            self.serve(place, &pods.orders, now_ms);
         }
         for (place, pods) in &running {
-            if let Some(epoch) = pods.writer {
+            // The guard keeps an application from any other volume.
+            let is_intact = self.by_place.get(place).is_some_and(Volume::is_intact);
+            if let Some(epoch) = pods.writer.filter(|_| is_intact) {
                 self.write(place, epoch, now_ms)?;
             }
             let source = pods.follows.clone().map(|member| (place.0.clone(), member));
-            if let Some(source) = source.filter(|it| running.get(it).is_some_and(|it| it.serves)) {
-                self.copy(&source, place, now_ms);
-            }
-            if pods.serves {
-                self.by_place.entry(place.clone()).or_default().as_of_ms = None;
+            if let Some(source) =
+                source.filter(|at| running.get(at).is_some_and(|pods| pods.serves))
+            {
+                self.copy(&source, place, &pods.orders, now_ms)?;
             }
         }
         Ok(())
@@ -144,11 +156,43 @@ impl Volumes {
         let mut volumes = self.by_place.iter_mut();
         let (_, volume) =
             volumes.find(|((key, at), _)| at == member && url.contains(&mover_address(key)))?;
-        volume.wants_copy |= url.ends_with("/copy");
-        let age = volume
-            .as_of_ms
-            .map(|it| Duration::from_millis(now_ms - it).as_secs_f64());
-        Some(age.map_or_else(String::new, |age| format!("hanse_copy_age_seconds {age}\n")))
+        if let Some((_, epoch)) = url.split_once("/copy?handover=") {
+            volume.requested_handover = epoch.parse().ok();
+        }
+        Some(volume.metrics(now_ms))
+    }
+
+    /// The movers of `member` that are not ready.
+    #[must_use]
+    pub fn unready_in(&self, member: &str) -> BTreeSet<Id> {
+        self.unready.get(member).cloned().unwrap_or_default()
+    }
+
+    /// Replaces a volume of `key` by an empty volume or by an old backup. An empty volume may lose its store too.
+    pub fn replace_claim(&mut self, key: &WorkloadKey, random: &Seeded) {
+        let places = self.by_place.keys().filter(|(of, _)| of == key);
+        let places: Vec<_> = places.cloned().collect();
+        if places.is_empty() {
+            return;
+        }
+        let Some(volume) = self.by_place.get_mut(random.pick(&places)) else {
+            return;
+        };
+        (volume.is_replaced, volume.as_of_ms, volume.handover) = (true, None, None);
+        if random.chance(30) && volume.store.knows_data {
+            let half = volume.writes.len() / 2;
+            volume.writes = volume.writes.iter().take(half).copied().collect();
+            return;
+        }
+        (volume.writes, volume.dataset) = (BTreeSet::new(), None);
+        if random.chance(50) {
+            volume.store = MoverStore::default();
+        }
+    }
+
+    /// Notes that the owner asks for a start with any volume, and so gives up every write.
+    pub fn give_up(&mut self, key: &WorkloadKey) {
+        self.given_up.insert(key.clone());
     }
 
     /// The changes of a primary that were seen.
@@ -157,31 +201,48 @@ impl Volumes {
         self.primaries.len() - self.acknowledged.len()
     }
 
-    /// Binds claims, keeps a Pod for each running Deployment, and drops the volumes whose claim is gone.
-    fn observe(
-        &mut self,
-        store: &mut Store,
-        member: &str,
-        cluster: &Cluster,
-        running: &mut BTreeMap<Place, Running>,
-    ) {
+    /// Binds claims, and drops the volumes and stores whose claim is gone. Returns the writes of these volumes.
+    fn observe_claims(&mut self, store: &mut Store, member: &str) -> Vec<(Place, BTreeSet<u64>)> {
         finish_deletions(store);
         let claims: Vec<_> = store
             .list(store.kind("", "PersistentVolumeClaim"), "")
-            .map(|(id, it)| (id.clone(), it.clone()))
+            .map(|(id, claim)| (id.clone(), claim.clone()))
             .collect();
-        let claimed: BTreeSet<_> = claims
-            .iter()
-            .filter_map(|(_, it)| workload_of(it))
-            .collect();
-        self.by_place
-            .retain(|(key, at), _| at != member || claimed.contains(key));
+        let mut deleted = Vec::new();
+        for (place, volume) in self.by_place.iter_mut().filter(|((_, at), _)| at == member) {
+            let has_claim = |is_store: bool| {
+                let mut claims = claims
+                    .iter()
+                    .filter(|(id, _)| (id.name != NAME) == is_store);
+                claims.any(|(_, claim)| workload_of(claim).as_ref() == Some(&place.0))
+            };
+            if !has_claim(true) {
+                volume.store = MoverStore::default();
+            }
+            if !has_claim(false) {
+                let gone = std::mem::take(volume);
+                volume.store = gone.store;
+                deleted.push((place.clone(), gone.writes));
+            }
+        }
         for (claim, _) in claims
             .iter()
             .filter(|(_, it)| it["status"]["phase"] != "Bound")
         {
             let _ = store.merge(claim, &json!({"status": {"phase": "Bound"}}), &author(true));
         }
+        deleted
+    }
+
+    /// Keeps a Pod for each running Deployment.
+    fn observe_pods(
+        &mut self,
+        store: &mut Store,
+        member: &str,
+        cluster: &Cluster,
+        running: &mut BTreeMap<Place, Running>,
+    ) {
+        let mut unready = BTreeSet::new();
         let deployments: Vec<_> = store
             .list(store.kind("apps", "Deployment"), "")
             .map(|(id, it)| (id.clone(), it.clone()))
@@ -200,20 +261,26 @@ impl Volumes {
                 &json!({"labels": template["metadata"]["labels"], "ownerReferences": [owner]}),
                 &mover_address(&key),
             );
-            pods.insert(pod);
             let place = (key, member.to_owned());
-            self.by_place.entry(place.clone()).or_default();
+            let problem = self.by_place.entry(place.clone()).or_default().problem;
             let found = running.entry(place).or_default();
             if template["metadata"]["labels"][DATA_LABEL].is_null() {
                 found.writer = object["metadata"]["annotations"][names::EPOCH_ANNOTATION]
                     .as_str()
                     .and_then(|it| it.parse().ok());
             } else if template["spec"]["containers"][0]["args"][1] == "--role=primary" {
-                found.serves = true;
+                (found.serves, found.orders) = (true, orders(store, deployment));
+                if problem == Some(Problem::NotServed) {
+                    unready.insert(deployment.clone());
+                }
             } else {
                 found.follows = route(store, &deployment.namespace, &deployment.name);
+                found.orders = orders(store, deployment);
             }
+            set_readiness(store, &pod, !unready.contains(deployment));
+            pods.insert(pod);
         }
+        self.unready.insert(member.to_owned(), unready);
         let all: Vec<_> = store
             .list(store.kind("", "Pod"), "")
             .map(|(id, _)| id.clone())
@@ -234,12 +301,9 @@ impl Volumes {
                 "invariant 1: {key} has the primaries {primary} and {member} at epoch {epoch}"
             ));
         }
+        let bound = self.reported_bound(key);
         let volume = self.by_place.entry(place.clone()).or_default();
         let (last_epoch, acknowledged) = self.acknowledged.entry(key.clone()).or_default();
-        let reported = self
-            .bounds
-            .range((key.clone(), *last_epoch + 1)..(key.clone(), u64::MAX));
-        let bound = reported.map(|(_, it)| *it).min();
         if let Some(lost) = acknowledged.difference(&volume.writes).next()
             && bound.is_none_or(|bound| *lost < bound)
         {
@@ -253,20 +317,103 @@ impl Volumes {
         Ok(())
     }
 
-    fn copy(&mut self, source: &Place, follower: &Place, now_ms: u64) {
-        let writes = self.by_place.get(source).map(|it| it.writes.clone());
+    /// The time after which the ledger has given up writes since the last write.
+    fn reported_bound(&self, key: &WorkloadKey) -> Option<u64> {
+        let last_epoch = self.acknowledged.get(key).map_or(0, |(epoch, _)| *epoch);
+        let since = (key.clone(), last_epoch + 1)..(key.clone(), u64::MAX);
+        self.bounds.range(since).map(|(_, bound)| *bound).min()
+    }
+
+    /// A new dataset is a loss that needs the owner's request, unless no other volume has a write.
+    fn serve(&mut self, place: &Place, orders: &Orders, now_ms: u64) {
+        let volume = self.by_place.entry(place.clone()).or_default();
+        if !volume.take_over(orders, now_ms) {
+            return;
+        }
+        let mut others = self
+            .by_place
+            .iter()
+            .filter(|(at, _)| at.0 == place.0 && *at != place);
+        if (self.given_up.remove(&place.0) || others.all(|(_, other)| other.writes.is_empty()))
+            && let Some((_, acknowledged)) = self.acknowledged.get_mut(&place.0)
+        {
+            acknowledged.clear();
+        }
+    }
+
+    fn copy(
+        &mut self,
+        source: &Place,
+        follower: &Place,
+        orders: &Orders,
+        now_ms: u64,
+    ) -> Result<(), String> {
         let volume = self.by_place.entry(follower.clone()).or_default();
-        if volume.wants_copy
+        let is_due = volume.requested_handover.is_some()
             || volume
                 .as_of_ms
-                .is_none_or(|it| it + COPY_EVERY_MS <= now_ms)
-        {
-            *volume = Volume {
-                writes: writes.unwrap_or_default(),
-                as_of_ms: Some(now_ms),
-                wants_copy: false,
-            };
+                .is_none_or(|as_of| as_of + COPY_EVERY_MS <= now_ms);
+        let served = self
+            .by_place
+            .get(source)
+            .filter(|volume| is_due && volume.is_intact());
+        let Some((dataset, writes)) = served.map(|volume| (volume.dataset, volume.writes.clone()))
+        else {
+            return Ok(());
+        };
+        let volume = self.by_place.entry(follower.clone()).or_default();
+        let overwritten = volume.receive(dataset, writes, orders, now_ms);
+        self.check_destroyed(follower, &overwritten)
+    }
+
+    /// Fails if Hanse has destroyed the last copy of an acknowledged write, and no command or report has named that loss.
+    fn check_destroyed(&self, (key, member): &Place, writes: &BTreeSet<u64>) -> Result<(), String> {
+        let Some((_, acknowledged)) = self.acknowledged.get(key) else {
+            return Ok(());
+        };
+        let bound = self.reported_bound(key).unwrap_or(u64::MAX);
+        let survives = |write: &u64| {
+            let mut volumes = self.by_place.iter();
+            volumes.any(|((of, _), volume)| of == key && volume.writes.contains(write))
+        };
+        let mut kept = writes
+            .range(..bound)
+            .filter(|write| acknowledged.contains(write));
+        match kept.find(|write| !survives(write)) {
+            Some(write) => Err(format!(
+                "{member} has destroyed the last copy of the write at {write} to {key}"
+            )),
+            None => Ok(()),
         }
+    }
+}
+
+/// The orders in the Secret of the mover with this Deployment.
+fn orders(store: &Store, mover: &Id) -> Orders {
+    let secret = store.get(&id(store, "Secret", &mover.namespace, &mover.name));
+    let secret = secret.unwrap_or_default();
+    let value = |key: &str| {
+        let ByteString(bytes) = serde_json::from_value(secret["data"][key].clone()).ok()?;
+        String::from_utf8(bytes).ok()
+    };
+    Orders {
+        adopt: value("adopt").and_then(|epoch| epoch.parse().ok()),
+        expects_data: value("expect").is_some(),
+        discard: value("discard").and_then(|epoch| epoch.parse().ok()),
+    }
+}
+
+fn set_readiness(store: &mut Store, pod: &Id, is_ready: bool) {
+    let conditions = json!([{"type": "Ready", "status": if is_ready { "True" } else { "False" }}]);
+    if store
+        .get(pod)
+        .is_ok_and(|found| found["status"]["conditions"] != conditions)
+    {
+        let _ = store.merge(
+            pod,
+            &json!({"status": {"conditions": conditions}}),
+            &author(true),
+        );
     }
 }
 

@@ -152,8 +152,8 @@ fn data_has_one_primary_in_each_epoch_and_loses_only_reported_writes() {
 
 #[test]
 #[ignore = "`.ci/run nightly` runs it"]
-fn data_is_kept_in_a_hundred_seeds() {
-    let (passed, said) = simulate(&["--data", "--seeds", "2..100"]);
+fn data_is_kept_in_five_hundred_seeds() {
+    let (passed, said) = simulate(&["--data", "--seeds", "2..500"]);
     assert!(passed, "{said}");
 }
 
