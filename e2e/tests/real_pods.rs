@@ -94,6 +94,17 @@ async fn data_survives_a_drain_a_power_loss_and_a_partition() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and PostgreSQL: `.ci/run data` runs it"]
+async fn data_survives_lost_claims_and_a_workload_that_is_created_again() -> Result<()> {
+    for (workload, by_event) in Box::pin(data::accidents::run()).await? {
+        for event in ["handover", "created_again"] {
+            assert_eq!(by_event[event].lost_writes, 0, "{workload}, {event}");
+        }
+    }
+    Ok(())
+}
+
 async fn an_upgrade_fails_no_request_and_restarts_no_container(fleet: &RealFleet) -> Result<()> {
     let before = containers(fleet).await?;
     let mut client = fleet.switch.client().await?;

@@ -3,6 +3,7 @@
 //! Each event is an error if two servers took writes at once, or if a write is missing that Hanse did not report as possibly lost. The
 //! primaries alternate between bergen and riga, so that the owner's cluster stays up and shows the status.
 
+pub mod accidents;
 mod setup;
 pub mod shop;
 mod writes;
@@ -207,6 +208,17 @@ impl Drill {
 
     /// Waits until each workload is ready in `primary`, and its copies in `members` have this state.
     async fn await_copies(&self, primary: &str, members: &[&str], state: &str) -> Result<()> {
+        self.await_copies_of(primary, 1, members, state).await
+    }
+
+    /// The same for a primary with `ready` pods.
+    async fn await_copies_of(
+        &self,
+        primary: &str,
+        ready: u32,
+        members: &[&str],
+        state: &str,
+    ) -> Result<()> {
         for Writes { store, .. } in &self.writes {
             let wanted = format!(
                 "{} runs in {primary}, and {members:?} are {state}",
@@ -225,7 +237,7 @@ impl Drill {
                 };
                 ensure!(
                     status["data"]["primary"] == primary
-                        && status["ready"] == 1
+                        && status["ready"] == ready
                         && members.iter().all(has_state),
                     "{status}"
                 );
@@ -294,15 +306,13 @@ impl Drill {
         lost: Option<&str>,
     ) -> Result<()> {
         self.await_clients(members).await?;
-        let clients = self.clients;
-        let fleet = &self.fleet;
-        let home = fleet.machine(HOME)?;
+        let home = self.fleet.machine(HOME)?;
         let outages: Vec<Value> =
             serde_json::from_str(&home.shell("kubectl hanse outages -o json").await?)?;
         let outage = outages.iter().rfind(|it| it["member"].as_str() == lost);
-        for writes in &mut self.writes {
-            let store = writes.store;
-            let name = store.name;
+        let mut bounds = Vec::new();
+        for writes in &self.writes {
+            let name = writes.store.name;
             let mut losses = outage
                 .and_then(|it| it["data"].as_array())
                 .into_iter()
@@ -310,6 +320,17 @@ impl Drill {
             let reported = losses.find(|it| it["workload"] == format!("amber/shop/{name}"));
             let after_ms = reported.and_then(|it| it["afterMs"].as_u64());
             ensure!(after_ms.is_some() == lost.is_some(), "{name}: {outages:?}");
+            bounds.push(after_ms);
+        }
+        self.judge_by(event, &bounds).await
+    }
+
+    /// `bounds` has, for each store, the time after which Hanse has said that writes may be lost.
+    async fn judge_by(&mut self, event: &'static str, bounds: &[Option<u64>]) -> Result<()> {
+        let (clients, fleet) = (self.clients, &self.fleet);
+        for (writes, after_ms) in self.writes.iter_mut().zip(bounds.iter().copied()) {
+            let store = writes.store;
+            let name = store.name;
             let stored = await_condition("the writes are listed", SOON, async || {
                 clients.list(fleet, store).await
             })

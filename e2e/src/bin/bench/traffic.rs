@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use hanse_e2e::{
-    SOON, await_condition,
+    await_condition,
     real::{self, Machine, POD_IMAGE, RealFleet, install},
 };
 use serde_json::{Map, Value, json};

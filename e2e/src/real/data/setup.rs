@@ -85,7 +85,7 @@ async fn install_operator(machine: &Machine, directory: &Path) -> Result<()> {
 }
 
 /// The example with the images of these machines. The clients have no password.
-fn example(store: Store) -> String {
+pub(super) fn example(store: Store) -> String {
     if store.name == ORDERS.name {
         let image = "registry.example/postgresql:15\n        postgresql: {pg_hba: [host app app all trust]}";
         include_str!("../../../../examples/data-postgresql.yaml")
