@@ -28,6 +28,36 @@ use serde_json::{Value, json};
 use tokio::io::DuplexStream;
 use tonic::transport::{Channel, Endpoint};
 
+/// This compiles only while every public path of each release exists.
+#[allow(
+    unused_imports,
+    clippy::unnecessary_self_imports,
+    reason = "the imports are the test"
+)]
+mod paths {
+    include!("../../e2e/releases/e9f10fb/paths.rs");
+    include!("../../e2e/releases/85c7827/paths.rs");
+    include!("../../e2e/releases/0c3f3fe/paths.rs");
+}
+
+#[test]
+fn the_manual_replaces_each_released_item_that_is_gone() {
+    let manual = include_str!("../../docs/upgrading.md");
+    let paths = String::from_utf8(fixture("e9f10fb", "paths.rs")).unwrap();
+    let gone = paths
+        .lines()
+        .filter_map(|line| line.strip_prefix("// gone: "));
+    let is_replaced = |path: &&str| {
+        let (module, item) = path.rsplit_once("::").unwrap();
+        let mut rows = manual.lines();
+        rows.any(|row| {
+            row.starts_with(&format!("| `{module}` |")) && row.contains(&format!("`{item}`"))
+        })
+    };
+    let (replaced, missing): (Vec<_>, Vec<_>) = gone.partition(is_replaced);
+    assert_eq!((replaced.is_empty(), missing), (false, vec![]));
+}
+
 /// The releases of formats 2 and 3.
 const RELEASES: [&str; 2] = ["85c7827", "0c3f3fe"];
 

@@ -1,0 +1,167 @@
+// The public paths of 85c7827. A line with "gone" names an item that `docs/upgrading.md` replaces.
+use hanse_core::active::{Candidate as _, Record as _, Role as _, Step as _, renew_every as _, valid_for as _};
+use hanse_core::backup::{Backup as _, BackupError as _, Head as _, UnsignedError as _};
+use hanse_core::capacity::{Capacities as _, Capacity as _, Covered as _, EGRESS as _, HostNamespace as _, ImageNumber as _, MAX_BYTES as _,
+    MAX_IMAGES as _, MAX_QUOTAS as _, MAX_RESOURCES as _, MAX_SHAPES as _, MAX_WAITING as _, Measure as _, Node as _, PodDemand as _,
+    Resources as _, Room as _, Shape as _, image_number as _};
+use hanse_core::chain::{GENESIS as _, Link as _, extend as _};
+use hanse_core::checkpoint::{Assignments as _, Checkpoint as _, CheckpointError as _, Path as _, Proof as _, SignedCheckpoint as _,
+    Told as _, Tree as _, told as _};
+use hanse_core::command::{Attributes as _, Command as _, Failure as _, Lane as _, MAX_COMMAND_BYTES as _, Newcomer as _,
+    PlacementChange as _, Scheduling as _, SignedCommand as _, VerifyError as _, admission_message as _};
+use hanse_core::description::{Attributes as _, DescriptionError as _, MAX_LABELS as _, Scheduling as _};
+use hanse_core::domain::{FailureDomain as _};
+use hanse_core::election::{ACKNOWLEDGES_FOR as _, HEARTBEAT as _, LEADER_LEASE as _, LONGEST_ROUND_TRIP as _, MOST_PATIENCE as _,
+    Silence as _, TURN as _, place as _};
+use hanse_core::expression::{Expression as _, MAX_EXPRESSION as _, MEMBER as _, MEMBER_FIELDS as _, OBJECT as _, Subject as _};
+use hanse_core::fence::{Duty as _, Fence as _, Pass as _, Question as _};
+use hanse_core::fingerprint::{Comparison as _, Fingerprint as _, compare as _};
+use hanse_core::grant::{Consent as _, Egress as _, Grant as _, GrantedNamespaces as _, Grantee as _, GuestLimits as _, MAX_GRANTS as _,
+    MAX_QUOTA as _, PodSecurity as _, Refusal as _, consent as _, covering_grant as _, guest_namespace as _};
+use hanse_core::health::{End as _, Health as _, MAX_MESSAGE_CHARACTERS as _, Observed as _, Rules as _, assess as _, assess_awaited as _,
+    bounded as _, end as _, labels_of_pods as _, pods_say as _, report as _, runs_any as _};
+use hanse_core::id::{Digest as _, FederationId as _, MemberName as _, Namespace as _, ObjectName as _, OwnerName as _, ParseIdError as _,
+    PrivateKey as _, PublicKey as _, Signature as _, WorkloadKey as _};
+use hanse_core::inquiry::{Answer as _, MAX_CHANGES as _, Question as _, Reply as _, reply as _};
+use hanse_core::invariants::{Violation as _, check as _, check_plan as _, check_step as _};
+use hanse_core::json::{Json as _};
+use hanse_core::jurisdiction::{GroupError as _, Groups as _, MAX_DOMICILE as _, allows as _, objection as _};
+use hanse_core::lease::{CLOCK_RATE_TOLERANCE_PER_MILLE as _, Lessor as _, MAX_DUE as _, OwnLease as _, Predecessor as _, STOP_CALLS as _,
+    fence_after_loss as _, fence_after_revocation as _};
+use hanse_core::level::{AboveLevel as _, Level as _, next as _};
+use hanse_core::mutation::{Mutation as _, is_on as _, switch_on as _};
+use hanse_core::per_host::{PerHost as _, Rows as _, changed_keys as _};
+use hanse_core::price::{MAX_PRICE as _, Price as _, Prices as _};
+use hanse_core::quorum::{MAX_VOTERS as _, Quorum as _, Step as _, next_step as _, votes as _};
+use hanse_core::reason::{Reason as _, Urgency as _};
+use hanse_core::schedule::{AVOIDED_FOR as _, Change as _, Diagnosis as _, Difference as _, Drain as _, Drill as _, Excluded as _,
+    Exclusion as _, Exclusions as _, Explanation as _, Findings as _, Gap as _, Hearsay as _, Move as _, Observations as _, Observer as _,
+    Planner as _, Proposed as _, Seen as _, Shortage as _, SimulateError as _, Simulation as _, Verdict as _, drain as _, explain as _,
+    simulate as _, with_shortage as _};
+use hanse_core::selector::{Effect as _, Expression as _, Labelled as _, MAX_RULES as _, Operator as _, Taint as _, Toleration as _};
+use hanse_core::slice::{AssignedPlacement as _, Concerned as _, Difference as _, FederationView as _, Heard as _, HostStanding as _,
+    HostState as _, Known as _, MemberView as _, OwnedWorkload as _, Parts as _, PlacementPhase as _, PlacementReport as _, Reports as _,
+    Slice as _, SliceUpdate as _, Slices as _, Standing as _, TableDifference as _};
+use hanse_core::state::{AHEAD as _, Basis as _, Completion as _, Counter as _, Decision as _, DecodeStateError as _, Entry as _,
+    FOUNDER_NODE as _, FailedTask as _, Invitation as _, Issuer as _, Keep as _, Lease as _, LogId as _, MAX_DECISIONS as _,
+    MAX_OUTAGES as _, MAX_PLAN_ROWS as _, Member as _, Members as _, Outage as _, OutageCost as _, Outcome as _, Placement as _,
+    Rejection as _, Removal as _, Seat as _, State as _, Succession as _, Surge as _, Workload as _, Workloads as _};
+use hanse_core::strict::{read as _};
+use hanse_core::suspicion::{Suspects as _, suspect_after as _};
+use hanse_core::timings::{Timings as _, TimingsError as _};
+use hanse_core::trial::{Alike as _, Effect as _, Trial as _, Tried as _, alike as _, hide_secrets as _, parts as _};
+use hanse_core::voucher::{KnownOwners as _, Voucher as _, VoucherError as _};
+use hanse_core::workload::{Adopt as _, Autoscaler as _, Broken as _, Conflicts as _, DIVIDE_ANNOTATION as _, Demands as _, Division as _,
+    EGRESS_ANNOTATION as _, Failover as _, FenceImage as _, FencedBy as _, GroupKind as _, HealthRule as _, ImagePreference as _,
+    LAST_WAVE as _, MAX_HEALTH as _, MAX_MANIFESTS as _, MAX_MOVES as _, MAX_OPERATIONS as _, MAX_OVERRIDES as _, MAX_PARTS as _,
+    MAX_PREFERENCES as _, MAX_SPEC_BYTES as _, MAX_SPREAD as _, MAX_STANDBYS as _, MAX_TIMES as _, MAX_WEIGHT as _, Manifest as _,
+    ManifestId as _, Mode as _, ON_IMMUTABLE_ANNOTATION as _, OnDisconnect as _, OnImmutable as _, Override as _, PARTS_ANNOTATION as _,
+    PlacementRules as _, Pods as _, Preference as _, PricePreference as _, Rebalance as _, ReplicasAt as _, SCALE_ANNOTATION as _,
+    SERVER_ANNOTATIONS as _, SERVER_SET as _, STOP_ANNOTATION as _, ScalePath as _, ScalePaths as _, ScaleTarget as _, Scales as _,
+    Share as _, SpecError as _, Spread as _, Stop as _, SurgeWhen as _, VersionedKind as _, Versions as _, VolumePolicy as _, Volumes as _,
+    WAVE_ANNOTATION as _, Weight as _, Which as _, WorkloadSpec as _, check_overrides as _, has_custom_kind as _, has_parts as _,
+    overridden as _, without_fence as _, write_parts as _};
+use hanse_crds::{Adopt as _, Checkpoint as _, Condition as _, ConditionStatus as _, Conflicts as _, Division as _, Egress as _,
+    Exclusion as _, FailbackRules as _, FailoverRules as _, FailureDomain as _, FederatedWorkload as _, FederatedWorkloadSpec as _,
+    FederatedWorkloadStatus as _, Federation as _, FederationRole as _, FederationSpec as _, FederationStatus as _, FencedBy as _,
+    Fencing as _, Grant as _, GrantStatus as _, GrantedKind as _, HealthRule as _, HostingPolicy as _, HostingPolicySpec as _,
+    HostingPolicyStatus as _, ImagePreference as _, LabelExpression as _, LabelOperator as _, Lease as _, Loss as _, Manifest as _,
+    Member as _, MemberRole as _, MemberSelector as _, MemberSpec as _, MemberStatus as _, NEVER as _, OnDisconnect as _, OnImmutable as _,
+    OverriddenManifests as _, Override as _, PatchOperation as _, PatchOperator as _, Placement as _, PlacementMode as _,
+    PlacementState as _, PlacementStatus as _, PodSecurity as _, Preference as _, PricePreference as _, Question as _, Quorum as _,
+    Rebalance as _, ReplicasAt as _, Requirements as _, ScaledObject as _, Scheduling as _, Spread as _, StandbyStatus as _, SurgeWhen as _,
+    Survives as _, Taint as _, TaintEffect as _, Toleration as _, UpdateRules as _, VolumePolicy as _, Volumes as _, Weight as _, all as _,
+    manifest_yaml as _, manifests as _, set_condition as _};
+use hanse_crds::condition::{ATTACHED as _, BRAKED as _, COMPLIANT as _, CONFIGURED as _, Condition as _, ConditionStatus as _, PLACED as _,
+    PROGRESSING as _, PUBLISHED as _, QUORATE as _, READY as _, REVOKED as _, STALLED as _, SURVIVABLE as _, SYNCED as _, VERIFIED as _,
+    set_condition as _};
+use hanse_crds::federation::{Checkpoint as _, FederationRole as _, FederationSpec as _, FederationStatus as _, Quorum as _};
+use hanse_crds::manifest::{Manifest as _, all as _, manifest_yaml as _, manifests as _};
+use hanse_crds::member::{Lease as _, MemberRole as _, MemberSpec as _, MemberStatus as _, Scheduling as _, Taint as _, TaintEffect as _};
+use hanse_crds::names::{ADOPTED_ANNOTATION as _, ANSWER_KEY as _, API_VERSION as _, DEFAULT_NAMESPACE as _, EPOCH_ANNOTATION as _,
+    FEDERATION_NAME as _, FIELD_MANAGER as _, GROUP as _, GUEST_LABEL as _, INVENTORY_LABEL as _, INVITATION_ERROR_KEY as _,
+    INVITATION_EXPIRES_AFTER_KEY as _, INVITATION_ISSUED as _, INVITATION_KEY as _, INVITATION_LABEL as _, INVITATION_OWNER_KEY as _,
+    INVITATION_REFUSED as _, INVITATION_REQUESTED as _, INVITATION_SECRET_TYPE as _, KEEPS_ANNOTATION as _, MIRRORED_LABEL as _,
+    OBJECT_ANNOTATION as _, ON_DELETE_ANNOTATION as _, PLACEMENTS_FINALIZER as _, QUESTION_ANSWERED as _, QUESTION_ASKED as _,
+    QUESTION_KEY as _, QUESTION_LABEL as _, RECOVER_ANNOTATION as _, REPLICA_ANNOTATION as _, REVOKE_ANNOTATION as _,
+    SYNCED_ANNOTATION as _, TIMINGS_ANNOTATION as _, TRUE as _, VERSION as _, WORKLOAD_ANNOTATION as _, WORKLOAD_LABEL as _};
+use hanse_crds::policy::{Egress as _, Grant as _, GrantStatus as _, GrantedKind as _, HostingPolicySpec as _, HostingPolicyStatus as _,
+    PodSecurity as _};
+use hanse_crds::question::{Loss as _, Question as _};
+use hanse_crds::workload::{Adopt as _, Conflicts as _, Division as _, Exclusion as _, FailbackRules as _, FailoverRules as _,
+    FailureDomain as _, FederatedWorkloadSpec as _, FederatedWorkloadStatus as _, FencedBy as _, Fencing as _, HealthRule as _,
+    ImagePreference as _, LabelExpression as _, LabelOperator as _, MemberSelector as _, NEVER as _, OnDisconnect as _, OnImmutable as _,
+    OverriddenManifests as _, Override as _, PatchOperation as _, PatchOperator as _, Placement as _, PlacementMode as _,
+    PlacementState as _, PlacementStatus as _, Preference as _, PricePreference as _, Rebalance as _, ReplicasAt as _, Requirements as _,
+    ScaledObject as _, Spread as _, StandbyStatus as _, SurgeWhen as _, Survives as _, Toleration as _, UpdateRules as _, VolumePolicy as _,
+    Volumes as _, Weight as _};
+use hanse_operator::authors::{Authors as _};
+use hanse_operator::backup::{restore as _, save as _, serve as _};
+use hanse_operator::cluster::{Answers as _, AnswersKept as _, CALL_TIMEOUT as _, CallError as _, Cluster as _, Elector as _, Local as _,
+    answers as _, bounded as _};
+use hanse_operator::enter::{SharedIdentity as _, enter as _, recover as _, remember as _};
+use hanse_operator::environment::{Boot as _, Build as _, Clock as _, Directory as _, Disk as _, Entropy as _, Environment as _,
+    FileDirectory as _, FileSystem as _};
+use hanse_operator::fence::{run as _};
+use hanse_operator::identity::{IdentityCopy as _, IdentityError as _, KEY_FILE as _, KeptLease as _, KeptMembership as _, Membership as _,
+    open_key as _};
+use hanse_operator::invitation::{Invitation as _, ParseInvitationError as _};
+use hanse_operator::observe::{Accepted as _, AllProblems as _, Given as _, Notes as _, Problem as _, Problems as _, Publication as _,
+    Terms as _, TermsSender as _, report_capacity as _, run as _, terms as _};
+use hanse_operator::ops::admin::{Admin as _, serve as _};
+use hanse_operator::ops::metrics::{Census as _, LeaseCounts as _, PlacementCounts as _, register as _};
+use hanse_operator::ops::notify::{run as _};
+use hanse_operator::ops::passes::{Passes as _};
+use hanse_operator::ops::readiness::{Readiness as _, Sources as _, keep as _};
+use hanse_operator::ops::telemetry::{InitTelemetryError as _, init as _};
+use hanse_operator::ops::webhook::{Webhook as _};
+use hanse_operator::peer::{BoxedStream as _, Credentials as _, Listener as _, MAX_MESSAGE_BYTES as _, MAX_SLICE_BYTES as _,
+    MAX_STRANGER_MESSAGE_BYTES as _, MemberKeys as _, Network as _, Peer as _, PeerKey as _, Peers as _, Refusals as _,
+    SLICE_PART_BYTES as _, Services as _, TcpNetwork as _, peer_key as _, serve as _};
+use hanse_operator::peer::address::{MAX_MESSAGE_BYTES as _, MAX_SLICE_BYTES as _, MalformedPeer as _, Peer as _, PeerKey as _,
+    SLICE_PART_BYTES as _, peer_key as _};
+use hanse_operator::peer::client::{DialError as _, Peers as _};
+use hanse_operator::peer::codec::{SmallBuffers as _};
+use hanse_operator::peer::connections::{MAX_MEMBERS as _, MAX_PER_KEY as _, MAX_STRANGERS as _, MemberKeys as _, NoPlace as _,
+    STRANGER_LIMIT as _};
+use hanse_operator::peer::credentials::{Credentials as _, CredentialsError as _};
+use hanse_operator::peer::network::{BoxedStream as _, ByteStream as _, CONNECT_TIMEOUT as _, Listener as _, Network as _, TcpNetwork as _};
+use hanse_operator::peer::proto::{federation as _, raft as _};
+use hanse_operator::peer::redirect::{ask_instead as _, named_by as _};
+use hanse_operator::peer::refusals::{Refusals as _};
+use hanse_operator::peer::revocation::{is_revoked as _, revoked as _};
+use hanse_operator::peer::server::{MAX_STRANGER_MESSAGE_BYTES as _, Services as _, serve as _};
+use hanse_operator::peer::succession::{follows_another as _, offered_by as _};
+use hanse_operator::peer::tls::{NotAPeerCertificate as _, WrongKey as _, client_config as _, key_of as _, no_name as _, server_config as _};
+use hanse_operator::realize::{RealizeMetrics as _, run as _};
+use hanse_operator::replicate::backup::{RESTORED as _, make as _, restore as _};
+use hanse_operator::replicate::checkpoints::{Proven as _};
+use hanse_operator::replicate::compaction::{CutError as _, MOST_BYTES as _, keep_compacting as _};
+use hanse_operator::replicate::comparison::{all_know as _, keep_comparing as _};
+use hanse_operator::replicate::encoding::{DecodeError as _};
+use hanse_operator::replicate::engine::{Entry as _, LeaderId as _, LogId as _, Membership as _, Snapshot as _, SnapshotMeta as _,
+    StoredMembership as _, Vote as _, VoterNode as _, Write as _};
+use hanse_operator::replicate::{fingerprints as _, storage as _};
+use hanse_operator::replicate::leadership::{Leadership as _};
+use hanse_operator::replicate::ledger::{Ledger as _, LedgerError as _, Settings as _};
+use hanse_operator::replicate::log_store::{LogStore as _, OpenLogError as _};
+use hanse_operator::replicate::machine::{Machine as _, Raft as _, SharedState as _, SnapshotTaker as _};
+use hanse_operator::replicate::mark::{Mark as _};
+use hanse_operator::replicate::membership::{Patience as _, SILENT_VOTER_AFTER as _, keep_quorum as _};
+use hanse_operator::replicate::network::{Dialer as _, Line as _, MAX_MESSAGE_BYTES as _, Network as _};
+use hanse_operator::replicate::propose::{ProposeError as _};
+use hanse_operator::replicate::runtime::{Runtime as _, seed_engines_of_this_thread as _};
+use hanse_operator::replicate::service::{CallerKey as _, KnownVoters as _, RaftService as _};
+use hanse_operator::replicate::state_store::{OpenStateError as _, StateStore as _};
+use hanse_operator::replicate::succession::{Heir as _, succeed as _};
+use hanse_operator::replicate::unfit::{Unfit as _};
+use hanse_operator::replicate::volume::{Replicas as _};
+use hanse_operator::replicate::wire::{WireError as _};
+use hanse_operator::report::{Reported as _, run as _};
+use hanse_operator::run::{Operator as _};
+use hanse_operator::settings::{Action as _, Arguments as _, AskedTimings as _, CapacityPolicy as _, Entry as _, FenceArguments as _,
+    LogFormat as _, RunArguments as _, Settings as _, Shared as _, VolumeArguments as _};
+use hanse_operator::uplink::{AskError as _, AskedTrial as _, Assurance as _, CommandOutcome as _, LocalVoter as _, OwnCapacity as _,
+    Uplink as _, UplinkGone as _, UplinkMetrics as _, UplinkSettings as _, UplinkStanding as _, kept_checkpoint as _, remember as _,
+    start as _, voters_of as _};
+use hanse_operator::voter::{SeatKeeper as _, VoterMetrics as _};
