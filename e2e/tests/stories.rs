@@ -54,6 +54,8 @@ mod meters;
 mod modes;
 #[path = "monitoring.rs"]
 mod monitoring;
+#[path = "nodes.rs"]
+mod nodes;
 #[path = "operators.rs"]
 mod operators;
 #[path = "packages.rs"]

@@ -24,8 +24,8 @@ use kube::config::Kubeconfig;
 use tokio::runtime::{Builder, Runtime};
 use tracing::{info, warn};
 
-/// The stack of each thread of the runtime. Polling nested futures takes frames of up to 250 KiB each, and several times that without
-/// optimisation, which overflows the default of 2 MiB. This is sixteen times the default. Only the touched pages take memory.
+/// The stack of each thread of the runtime. Polling the nested futures of a member takes 1.1 MiB without optimisation, which is more than
+/// half of the default. Only the touched pages take memory.
 const STACK_BYTES: usize = 32 << 20;
 
 fn main() -> ExitCode {

@@ -14,6 +14,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
+use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 pub use self::writes::Outcome;
@@ -117,6 +118,19 @@ fn namespace_in(machine: &Machine) -> &'static str {
     }
 }
 
+fn copy_in<'a>(status: &'a Value, member: &str) -> Result<&'a Value> {
+    let mut copies = status["data"]["copies"].as_array().into_iter().flatten();
+    let copy = copies.find(|copy| copy["member"] == member);
+    copy.with_context(|| format!("{member} has no copy: {status}"))
+}
+
+fn as_of(copy: &Value) -> Result<Timestamp> {
+    let time = copy["asOf"].as_str();
+    Ok(time
+        .with_context(|| format!("{copy} has no time"))?
+        .parse()?)
+}
+
 impl Drill {
     fn new(fleet: RealFleet, stores: &[Store], clients: Clients) -> Self {
         Self {
@@ -140,7 +154,7 @@ impl Drill {
 
     async fn power_loss(&mut self) -> Result<()> {
         self.fleet.power_off("bergen").await?;
-        self.await_copies("riga", &[HOME], "Current").await?;
+        self.await_failover("riga").await?;
         self.read_logs()?;
         self.fleet.power_on("bergen").await?;
         self.judge("power_loss", &MEMBERS, Some("bergen")).await?;
@@ -149,7 +163,7 @@ impl Drill {
 
     async fn partition(&mut self) -> Result<()> {
         self.connect("riga", false).await?;
-        self.await_copies("bergen", &[HOME], "Current").await?;
+        self.await_failover("bergen").await?;
         self.connect("riga", true).await?;
         self.judge("partition", &MEMBERS, Some("riga")).await?;
         self.resync("bergen", "riga").await
@@ -169,9 +183,34 @@ impl Drill {
             let accept = format!("kubectl hanse accept-loss shop/{} --yes", writes.store.name);
             self.shell(HOME, &accept).await?;
         }
-        self.await_copies("riga", &[HOME], "Current").await?;
+        self.await_failover("riga").await?;
         self.judge("accepted_loss", &[HOME, "riga"], Some("bergen"))
             .await
+    }
+
+    /// Waits until each workload is ready in `primary`, and the home has a copy from there. The home is resynced if it was ahead of the
+    /// promoted copy.
+    async fn await_failover(&self, primary: &str) -> Result<()> {
+        self.await_copies(primary, &[], "").await?;
+        let promoted = Timestamp::now();
+        for Writes { store, .. } in &self.writes {
+            let wanted = format!("{HOME} follows {} in {primary}", store.name);
+            await_condition(wanted, SOON, async || {
+                let status = self.status(*store).await?;
+                let copy = copy_in(&status, HOME)?;
+                if copy["state"] == "Diverged" {
+                    let resync = format!("kubectl hanse resync shop/{} {HOME} --yes", store.name);
+                    self.shell(HOME, &resync).await?;
+                }
+                ensure!(
+                    copy["state"] == "Current" && as_of(copy)? > promoted,
+                    "{status}"
+                );
+                Ok(())
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     async fn resync(&mut self, primary: &str, member: &str) -> Result<()> {

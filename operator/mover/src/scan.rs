@@ -36,6 +36,9 @@ use crate::{
     xattrs,
 };
 
+/// The searches for missed files in a tree that is changing. A file can move past a search as it moved past the scan.
+const BUSY_SEARCHES: usize = 3;
+
 /// One pass over the volumes. rustic skips unreadable files, so the scan notes them itself.
 #[derive(Clone)]
 pub(crate) struct Scan {
@@ -80,14 +83,18 @@ impl Scan {
         if let Some(failure) = found.failure {
             bail!(failure);
         }
-        if let Some(path) = survey::missed_file(&self.volumes, &found.files, self.start)? {
-            found.gaps.add_moving(&path);
-        }
         let (newest, start) = (found.newest.unwrap_or_default(), self.start.try_into()?);
+        let was_quiet = newest < start && reader::is_settled(newest, start);
+        for _ in 0..if was_quiet { 1 } else { BUSY_SEARCHES } {
+            if let Some(path) = survey::missed_file(&self.volumes, &found.files, self.start)? {
+                found.gaps.add_moving(&path);
+                break;
+            }
+        }
         Ok(Scanned {
             gaps: found.gaps,
             newest: newest.into(),
-            was_quiet: newest < start && reader::is_settled(newest, start),
+            was_quiet,
         })
     }
 

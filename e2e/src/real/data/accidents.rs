@@ -1,9 +1,10 @@
 //! A primary loses its claims, a follower loses its claim, and a workload is deleted and created again. No copy may be erased.
 
-use anyhow::{Context as _, Result, ensure};
-use k8s_openapi::jiff::Timestamp;
+use anyhow::{Result, ensure};
 
-use super::{Clients, Drill, FILES, HOME, MEMBERS, ORDERS, Outcomes, setup, writes};
+use super::{
+    Clients, Drill, FILES, HOME, MEMBERS, ORDERS, Outcomes, as_of, copy_in, setup, writes,
+};
 
 /// Deletes the claim of the file server. The claim goes once its pods have gone, and Kubernetes or Hanse makes it again.
 const LOSE_CLAIM: &str = "kubectl -n amber--shop delete pvc data-files-0 --wait=false && \
@@ -79,14 +80,11 @@ impl Drill {
             let said = self.shell(HOME, &resync).await?;
             ensure!(said.contains("last good copy"), "{said}");
             let status = self.status(writes.store).await?;
-            let mut copies = status["data"]["copies"].as_array().into_iter().flatten();
-            let as_of = copies.find(|copy| copy["member"] == "riga");
-            let as_of = as_of.and_then(|copy| copy["asOf"].as_str());
-            let as_of: Timestamp = as_of.with_context(|| status.to_string())?.parse()?;
-            bounds.push(Some(as_of.as_millisecond().try_into()?));
+            let copied = as_of(copy_in(&status, "riga")?)?;
+            bounds.push(Some(copied.as_millisecond().try_into()?));
         }
         self.promote("riga").await?;
-        self.await_copies("riga", &[HOME], "Current").await?;
+        self.await_failover("riga").await?;
         self.await_clients(&MEMBERS).await?;
         self.judge_by("lost_claims", &bounds).await
     }

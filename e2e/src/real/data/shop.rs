@@ -45,7 +45,7 @@ pub async fn run() -> Result<Outcomes> {
     drill.drain(&[CUSTOMER]).await?;
 
     drill.fleet.power_off("bergen").await?;
-    drill.await_copies("riga", &[HOME], "Current").await?;
+    drill.await_failover("riga").await?;
     drill
         .judge("power_loss", &[CUSTOMER], Some("bergen"))
         .await?;

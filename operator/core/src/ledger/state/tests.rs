@@ -19,6 +19,7 @@ use crate::{
 
 mod checkpoints;
 mod commands;
+mod data;
 mod editions;
 mod fingerprints;
 mod hard_stops;
