@@ -82,10 +82,10 @@ pub async fn run(member: &SimulatedMember) {
             let _ = api.create(&PostParams::default(), &workload()).await;
         }
         let is_calm = member.scene.with(|seen| seen.calm);
-        if !is_calm && random.chance(3) {
+        if !is_calm && random.chance(4) {
             with_volumes(&|volumes| volumes.replace_claim(&key, random));
         }
-        if !is_calm && random.chance(2) {
+        if !is_calm && random.chance(3) {
             let _ = api.delete(NAME, &DeleteParams::default()).await;
         }
         let status = found

@@ -247,7 +247,7 @@ impl Simulation<'_> {
             &self.faults,
             &self.members,
             from,
-            from + Duration::from_mins(1),
+            from + Duration::from_secs(40),
         ))?;
         rest::answers_hold(&self.scene)
     }

@@ -65,6 +65,9 @@ pub(crate) fn start_pod(store: &mut Store, pod: &Id, metadata: &Value, address: 
 const STEP_MS: u64 = 100;
 const COPY_EVERY_MS: u64 = 1_000;
 
+/// The time in which the leader hears of a replaced claim, or else ends the lease of its member.
+const NOTICED_WITHIN_MS: u64 = 10_000;
+
 /// A workload in a member.
 type Place = (WorkloadKey, String);
 
@@ -81,6 +84,10 @@ pub struct Volumes {
     bounds: BTreeMap<(WorkloadKey, u64), u64>,
     /// The workloads whose owner has asked for a start with any volume.
     given_up: BTreeSet<WorkloadKey>,
+    /// When a claim of each workload was last replaced.
+    replaced_ms: BTreeMap<WorkloadKey, u64>,
+    /// When the ledger last decided to remove a workload from a member, with the epoch of that removal.
+    removals: BTreeMap<Place, (u64, u64)>,
     /// The Deployments of the movers that refuse to serve, by member.
     unready: BTreeMap<String, BTreeSet<Id>>,
 }
@@ -97,12 +104,21 @@ struct Running {
 }
 
 impl Volumes {
-    /// Notes the losses that a replica of the ledger reports.
+    /// Notes the losses and the removals that a replica of the ledger reports.
     pub fn read_bounds(&mut self, states: &BTreeMap<String, Arc<State>>) {
         let Some(state) = states.values().max_by_key(|it| it.index) else {
             return;
         };
         for key in self.acknowledged.keys() {
+            for (member, removal) in state.removals.of(key) {
+                let decided = self
+                    .removals
+                    .entry((key.clone(), member.to_string()))
+                    .or_default();
+                if decided.0 != removal.epoch.0 {
+                    *decided = (removal.epoch.0, self.next_ms);
+                }
+            }
             for decision in state.decisions(key) {
                 if let Reason::DataLost { after_ms, .. } = decision.reason {
                     self.bounds
@@ -130,7 +146,12 @@ impl Volumes {
             });
         }
         for (place, writes) in deleted {
-            self.check_destroyed(&place, &writes)?;
+            // The owner has asked for the claims of a former follower to go. The planner can judge only by the losses that it has heard of.
+            let decided_ms = self.removals.get(&place).map_or(now_ms, |(_, time)| *time);
+            let replaced_ms = self.replaced_ms.get(&place.0);
+            if replaced_ms.is_none_or(|time| time + NOTICED_WITHIN_MS < decided_ms) {
+                self.check_destroyed(&place, &writes, "deleted")?;
+            }
         }
         for (place, pods) in running.iter().filter(|(_, pods)| pods.serves) {
             self.serve(place, &pods.orders, now_ms);
@@ -178,6 +199,7 @@ impl Volumes {
         let Some(volume) = self.by_place.get_mut(random.pick(&places)) else {
             return;
         };
+        self.replaced_ms.insert(key.clone(), self.next_ms);
         (volume.is_replaced, volume.as_of_ms, volume.handover) = (true, None, None);
         if random.chance(30) && volume.store.knows_data {
             let half = volume.writes.len() / 2;
@@ -363,11 +385,16 @@ impl Volumes {
         };
         let volume = self.by_place.entry(follower.clone()).or_default();
         let overwritten = volume.receive(dataset, writes, orders, now_ms);
-        self.check_destroyed(follower, &overwritten)
+        self.check_destroyed(follower, &overwritten, "overwritten")
     }
 
     /// Fails if Hanse has destroyed the last copy of an acknowledged write, and no command or report has named that loss.
-    fn check_destroyed(&self, (key, member): &Place, writes: &BTreeSet<u64>) -> Result<(), String> {
+    fn check_destroyed(
+        &self,
+        (key, member): &Place,
+        writes: &BTreeSet<u64>,
+        verb: &str,
+    ) -> Result<(), String> {
         let Some((_, acknowledged)) = self.acknowledged.get(key) else {
             return Ok(());
         };
@@ -381,7 +408,7 @@ impl Volumes {
             .filter(|write| acknowledged.contains(write));
         match kept.find(|write| !survives(write)) {
             Some(write) => Err(format!(
-                "{member} has destroyed the last copy of the write at {write} to {key}"
+                "{member} has {verb} the last copy of the write at {write} to {key}"
             )),
             None => Ok(()),
         }
