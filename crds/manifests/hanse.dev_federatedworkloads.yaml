@@ -136,7 +136,7 @@ spec:
                 description: Makes the standbys of a `Single` workload keep copies of its data, so that the data follows a move or a failover. It needs `failover.standby` and gateways.
                 properties:
                   acceptLoss:
-                    description: The `status.data.epoch` of a lost primary that a copy of any age may replace. `kubectl hanse accept-loss` sets it.
+                    description: The `status.data.epoch` of a lost primary that a copy of any age may replace. Prefer `kubectl hanse accept-loss`.
                     format: int64
                     maximum: 9007199254740991
                     minimum: 0
@@ -163,7 +163,7 @@ spec:
                       maximum: 9007199254740991
                       minimum: 0
                       type: integer
-                    description: Members whose copy is to be deleted and recreated, each with the `epoch` of that copy in `status.data.copies`. At most 32. `kubectl hanse resync` sets it.
+                    description: Members whose copy is to be deleted and recreated, each with the `epoch` of that copy in `status.data.copies`. At most 32. Prefer `kubectl hanse resync`.
                     maxProperties: 32
                     type: object
                 required:
@@ -1112,7 +1112,7 @@ spec:
                           maxLength: 1024
                           type: string
                         state:
-                          description: '`Pending`: the first copy is not complete. `Current`: the lag is within `maxLoss`. `Behind`: the lag exceeds `maxLoss`. `Diverged`: the data of a former primary, kept until `kubectl hanse resync`. `Lost`: the member''s lease has expired.'
+                          description: '`Pending`: the first copy is not complete. `Current`: the lag is within `maxLoss`. `Behind`: the lag exceeds `maxLoss`. `Diverged`: it may have writes that the primary lacks, and is kept until `kubectl hanse resync`. `Lost`: the member''s lease has expired.'
                           enum:
                           - Pending
                           - Current
