@@ -85,9 +85,11 @@ fn a_change_that_keeps_size_and_mtime_transfers_one_chunk() {
 #[test]
 fn lost_and_found_is_neither_copied_nor_deleted() {
     let (primary, source, replica) = pair();
+    let mut follower = replica.follow(&source);
+    follower.copy_once().unwrap();
     primary.write("lost+found/theirs", "");
     replica.write("lost+found/ours", "");
-    replica.follow(&source).copy_once().unwrap();
+    follower.copy_once().unwrap();
     assert_eq!(
         ["lost+found/theirs", "lost+found/ours"].map(|name| replica.path(name).exists()),
         [false, true]

@@ -187,7 +187,7 @@ fn a_copy_on_an_earlier_timeline_outranks_none_on_a_later_timeline() {
     for (member, timeline, position) in [("acme-2", 1, 900), ("acme-3", 2, 500)] {
         federation.copy(member, 5);
         federation.amend(member, |copy| {
-            (copy.timeline, copy.position) = (timeline, position)
+            (copy.timeline, copy.position) = (timeline, position);
         });
     }
     federation.lose_and_fence("acme-1");
@@ -210,7 +210,7 @@ fn a_database_is_handed_over_at_the_last_position_of_its_source_whatever_the_clo
     federation.amend("acme-1", |copy| copy.position = 100);
     assert_eq!(federation.step(), "");
     federation.amend("acme-2", |copy| {
-        (copy.position, copy.complete_for) = (100, None)
+        (copy.position, copy.complete_for) = (100, None);
     });
     assert_eq!(federation.step(), "acme-2 1 (acme-1 is drained)");
 }
