@@ -84,6 +84,8 @@ pub struct Volumes {
     bounds: BTreeMap<(WorkloadKey, u64), u64>,
     /// The workloads whose owner has asked for a start with any volume.
     given_up: BTreeSet<WorkloadKey>,
+    /// The epochs of the consents that such requests became.
+    consents: BTreeSet<(WorkloadKey, u64)>,
     /// When a claim of each workload was last replaced.
     replaced_ms: BTreeMap<WorkloadKey, u64>,
     /// When the ledger last decided to remove a workload from a member, with the epoch of that removal.
@@ -352,11 +354,17 @@ impl Volumes {
         if !volume.take_over(orders, now_ms) {
             return;
         }
+        // The owner's consent holds for its whole epoch, also if the store forgets that it was used.
+        let consent = (place.0.clone(), orders.adopt.unwrap_or_default());
+        if self.given_up.remove(&place.0) {
+            self.consents.insert(consent.clone());
+        }
+        let is_asked = self.consents.contains(&consent) || self.bounds.get(&consent) == Some(&0);
         let mut others = self
             .by_place
             .iter()
             .filter(|(at, _)| at.0 == place.0 && *at != place);
-        if (self.given_up.remove(&place.0) || others.all(|(_, other)| other.writes.is_empty()))
+        if (is_asked || others.all(|(_, other)| other.writes.is_empty()))
             && let Some((_, acknowledged)) = self.acknowledged.get_mut(&place.0)
         {
             acknowledged.clear();

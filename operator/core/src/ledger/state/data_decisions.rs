@@ -164,6 +164,10 @@ impl State {
                 "{member} must delete its Cluster, but {why}: remove that annotation first"
             ));
         }
+        // The owner takes the primary's data for good, so no later loss of its claims may start it empty.
+        if let Some(lineage) = self.lineage_mut(key) {
+            lineage.consents.adopt = None;
+        }
         let has_mover = spec.data.as_ref().map(|data| data.driver) == Some(DataDriver::Volumes);
         let row = self.members.get(&member);
         if !has_mover || row.is_some_and(|row| row.level < Level::SAFE_DATA) {
@@ -209,7 +213,8 @@ impl State {
         let former = FormerSource {
             deleted: Epoch(index),
             member: lineage.source.clone(),
-            may_be_empty: lineage.consents.adopt.is_some(),
+            may_be_empty: lineage.consents.adopt.is_some()
+                && self.prepared.of(key).next().is_none(),
         };
         self.former_sources.insert(key.clone(), former);
         if self.former_sources.len() > MAX_FORMER_SOURCES {

@@ -43,7 +43,7 @@ pub enum DataDecision {
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
 pub struct Consents {
-    /// The entry that let the source start with any volumes, empty volumes too. The first follower ends that consent.
+    /// The entry that let the source start with any volumes, empty volumes too. A new follower or a resync ends that consent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) adopt: Option<Epoch>,
     /// The followers whose files the next copy may replace, each with the entry that allowed it.

@@ -134,6 +134,25 @@ fn a_consent_that_did_not_take_effect_costs_no_later_drain_a_write() {
 }
 
 #[test]
+fn the_consent_to_start_empty_outlives_neither_a_resync_nor_a_deletion() {
+    let mut federation = Federation::with_followers();
+    assert_eq!(federation.promote("acme-1", None), None);
+    assert!(!federation.orders("acme-1").expects_data);
+    assert_eq!(federation.resync("acme-2"), None);
+    assert!(federation.orders("acme-1").expects_data);
+
+    assert_eq!(federation.promote("acme-1", None), None);
+    federation.in_ledger(|state| {
+        let index = state.next_index();
+        state
+            .remove_workload(index, &key(), Generation(0), true)
+            .unwrap();
+    });
+    federation.edit_data(|_| {});
+    assert!(federation.orders("acme-1").expects_data);
+}
+
+#[test]
 fn no_copy_is_resynced_or_removed_while_the_primary_is_lost() {
     let mut federation = Federation::with_followers();
     federation.copy("acme-2", 31);
