@@ -64,9 +64,14 @@ const fn first_seen(mutation: Mutation) -> u64 {
 const fn violations(guard: Mutation) -> &'static [&'static str] {
     match guard {
         // A panic of the engine names its file. A replica that is not open, or that gets no log, stays behind the others.
-        Mutation::Sync | Mutation::FreshSeat => {
-            &["have another history", "/openraft", "the replica of "]
-        }
+        Mutation::Sync => &[
+            "have another history",
+            "/openraft",
+            "the replica of ",
+            "has no slice",
+            "the slice of ",
+        ],
+        Mutation::FreshSeat => &["have another history", "/openraft", "the replica of "],
         Mutation::StoreVote => &[" was in term "],
         Mutation::CheckSequence => &["are free again"],
         Mutation::CheckGeneration => &["outside its domicile", "is placed and not wanted"],
