@@ -8,7 +8,8 @@ use crate::{
     Paths,
     apply::{self, Delivery},
     gaps::Gaps,
-    overwrite,
+    identity::Position,
+    orders, overwrite,
     problem::{self, Cause, contain},
     state::Received,
     store::Store,
@@ -74,11 +75,12 @@ impl Follower {
     /// copy. A copy that lacks single files is restored, and the error names the first.
     pub fn restore(&mut self, copy: Received) -> Result<()> {
         let delivery = self.delivered.take_if(|delivery| delivery.copy == copy);
+        // The position of a copy that another value transferred is not known, so that copy continues no later copy.
         let delivery = delivery.unwrap_or_else(|| Delivery {
             copy,
-            position: None,
+            position: Some(Position::start(copy.dataset)),
             gaps: Gaps::default(),
-            discard: None,
+            discard: orders::unused_discard(&self.paths, self.store.state().discarded),
         });
         let gaps = contain(|| apply::apply(&mut self.store, &self.paths.volumes, delivery))?;
         if gaps.is_empty() {

@@ -14,9 +14,10 @@ pub(crate) fn expects_data(paths: &Paths) -> bool {
     read(paths, "expect").is_some()
 }
 
-/// The epoch at which the owner gave up the files of this follower.
-pub(crate) fn discard(paths: &Paths) -> Option<u64> {
-    read(paths, "discard")?.trim().parse().ok()
+/// The epoch at which the owner gave up the files of this follower, unless that order is the `used` order.
+pub(crate) fn unused_discard(paths: &Paths, used: Option<u64>) -> Option<u64> {
+    let epoch = read(paths, "discard")?.trim().parse().ok();
+    epoch.filter(|_| epoch != used)
 }
 
 fn read(paths: &Paths, key: &str) -> Option<String> {

@@ -48,7 +48,7 @@ pub(crate) fn transfer(
         }
     };
     let state = store.state();
-    let discard = orders::discard(paths).filter(|epoch| Some(*epoch) != state.discarded);
+    let discard = orders::unused_discard(paths, state.discarded);
     if discard.is_none() {
         let offer = Offer {
             has_history: offered.is_some(),

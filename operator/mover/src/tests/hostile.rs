@@ -43,7 +43,9 @@ impl ReadSource for Forged {
     }
 }
 
+/// Also gives the follower's files up, so that only the checks of the tree stand in the way.
 fn forge(site: &Site, tree: &Forged) -> Received {
+    site.order("discard", "1");
     let (store, options) = (site.store(), BackupOptions::default());
     let snapshot = store
         .indexed()

@@ -110,6 +110,18 @@ fn a_follower_ahead_of_the_promoted_copy_keeps_its_files_until_one_resync() {
 }
 
 #[test]
+fn a_copy_from_an_earlier_transfer_does_not_replace_a_newer_copy() {
+    let (primary, source, replica) = pair();
+    let mut follower = replica.follow(&source);
+    let older = follower.transfer().unwrap();
+    primary.write("file", "second");
+    let newer = follower.transfer().unwrap();
+    follower.restore(newer).unwrap();
+    assert_eq!(cause(follower.restore(older)), Some(Cause::OtherDataset));
+    assert_eq!(replica.read("file"), "second");
+}
+
+#[test]
 fn after_a_handover_the_old_primary_and_every_follower_go_on() {
     let (primary, source, first) = pair();
     let second = Site::new();
