@@ -56,32 +56,27 @@ fn is_primary_ready(status: &FederatedWorkloadStatus, data: &DataStatus) -> bool
 pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<Plan, String> {
     let data = data(status)?;
     let primary = clean(&data.primary);
-    if member == data.primary {
-        if is_primary_ready(status, data) {
-            return Err(format!("{member} is its primary already"));
-        }
-        return Ok(Plan {
-            decision: DataDecision::Promote {
-                epoch: epoch(data.epoch),
-                member: Some(name(member)?),
-                after_ms: None,
-            },
-            consequence: format!(
-                "{member} starts with its volumes as they are, even if these are empty. Each other copy stays until `kubectl hanse resync`."
-            ),
-            primary,
-        });
+    let is_ready = is_primary_ready(status, data);
+    if member == data.primary && is_ready {
+        return Err(format!("{member} is its primary already"));
     }
-    if !is_primary_ready(status, data) && data.copies.iter().all(|copy| copy.member != member) {
+    if !is_ready && data.copies.iter().all(|copy| copy.member != member) {
+        let consequence = if member == data.primary {
+            format!(
+                "{member} starts with its volumes as they are, even if these are empty. Each other copy stays until `kubectl hanse resync`."
+            )
+        } else {
+            format!(
+                "{member} is no follower. It replaces the primary, and starts if it has kept claims with the data: any write in {primary} may be lost."
+            )
+        };
         return Ok(Plan {
             decision: DataDecision::Promote {
                 epoch: epoch(data.epoch),
                 member: Some(name(member)?),
                 after_ms: None,
             },
-            consequence: format!(
-                "{member} is no follower. It replaces the primary, and starts if it has kept claims with the data: any write in {primary} may be lost."
-            ),
+            consequence,
             primary,
         });
     }
