@@ -34,7 +34,7 @@ pub(super) struct Copies {
     pub(super) unschedulable_since: Mutex<BTreeMap<WorkloadKey, Unschedulable>>,
 }
 
-/// Since when an application has no node, and whether its mover is away for it.
+/// The wait of an application for a node: its start, and whether the mover is away meanwhile.
 pub(super) struct Unschedulable {
     pub(super) since: Instant,
     pub(super) is_away: bool,

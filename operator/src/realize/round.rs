@@ -184,12 +184,9 @@ impl Host {
         self.copies
             .note_readiness(key, report.phase == PlacementPhase::Ready);
         let asks_again = !findings.has_refusals() && self.ask_pods(key, &mut report).await;
-        for remark in self
-            .old_claims(key)
-            .iter()
-            .chain(&addresses)
-            .chain(&findings.lingering)
-        {
+        let old_claims = self.old_claims(key);
+        let remarks = old_claims.iter().chain(&addresses);
+        for remark in remarks.chain(&findings.lingering) {
             report.message =
                 bounded(format!("{}; {remark}", report.message).trim_start_matches("; "));
         }
@@ -200,11 +197,7 @@ impl Host {
                 return Next::Retry;
             }
         }
-        if let Some(removal) = slice
-            .removals
-            .get(key)
-            .filter(|_| placement.role == Some(Role::Source))
-        {
+        if let (Some(Role::Source), Some(removal)) = (placement.role, slice.removals.get(key)) {
             return self.confirm_demotion(key, *removal).await;
         }
         match findings.next(asks_again) {
