@@ -197,6 +197,22 @@ pub(super) fn resync(status: &FederatedWorkloadStatus, member: &str) -> Result<P
 }
 
 impl Plan {
+    /// Why the chosen member will not start, once `status` shows a later epoch with another primary.
+    pub(super) fn lapse(&self, status: &FederatedWorkloadStatus) -> Option<String> {
+        let (decided, member) = match &self.decision {
+            DataDecision::HandOver { epoch, member } => (epoch, member),
+            DataDecision::Promote { epoch, member, .. } => (epoch, member.as_ref()?),
+            _ => return None,
+        };
+        let data = status.data.as_ref()?;
+        (epoch(data.epoch) > *decided && data.primary != member.as_str()).then(|| {
+            format!(
+                "{member} did not take over, and the primary is in {}: run the command again once the copy in {member} is Current",
+                clean(&data.primary)
+            )
+        })
+    }
+
     /// The result in words, once `status` shows it.
     pub(super) fn result(&self, status: &FederatedWorkloadStatus) -> Option<String> {
         let data = status.data.as_ref()?;

@@ -91,7 +91,8 @@ impl Workload {
             });
             last_words = problem.map(|row| clean(&row.message)).unwrap_or_default();
             is_answered = true;
-            plan.result(&status).map(Ok)
+            let lapse = plan.lapse(&status).map(Err);
+            lapse.or_else(|| plan.result(&status).map(Ok))
         };
         let asked = Asked::of("watch", WORKLOADS).within(&self.namespace);
         if let Ok(watched) =

@@ -70,6 +70,22 @@ fn promote_hands_over_only_while_the_data_is_being_copied() {
 }
 
 #[test]
+fn a_handover_has_failed_once_the_old_primary_has_a_new_epoch() {
+    let mut workload = workload(PlacementState::Ready, "Current");
+    testing::condition(&mut workload, "Protected", True, "Any", "");
+    let mut status = status(workload);
+    let plan = plan::promote(&status, "b").unwrap();
+    assert_eq!(plan.lapse(&status), None);
+    status.data.as_mut().unwrap().epoch = 12;
+    assert_eq!(
+        plan.lapse(&status).unwrap(),
+        "b did not take over, and the primary is in a: run the command again once the copy in b is Current"
+    );
+    status.data.as_mut().unwrap().primary = "b".into();
+    assert_eq!(plan.lapse(&status), None);
+}
+
+#[test]
 fn resync_needs_a_ready_primary() {
     let ready = status(workload(PlacementState::Ready, "Behind"));
     assert_eq!(
