@@ -1,10 +1,12 @@
 //! A primary loses its claims, a follower loses its claim, and a workload is deleted and created again. No copy may be erased.
 
 use anyhow::{Result, ensure};
+use k8s_openapi::jiff::Timestamp;
 
 use super::{
     Clients, Drill, FILES, HOME, MEMBERS, ORDERS, Outcomes, as_of, copy_in, setup, writes,
 };
+use crate::condition::{SOON, await_condition};
 
 /// Deletes the claim of the file server. The claim goes once its pods have gone, and Kubernetes or Hanse makes it again.
 const LOSE_CLAIM: &str = "kubectl -n amber--shop delete pvc data-files-0 --wait=false && \
@@ -26,6 +28,7 @@ pub async fn run() -> Result<Outcomes> {
     drill.resync("riga", "bergen").await?;
 
     drill.shell("bergen", LOSE_CLAIM).await?;
+    drill.await_new_copy("bergen").await?;
     drill.await_copies("riga", &["bergen"], "Current").await?;
     drill.hand_over("bergen", &[HOME, "riga"]).await?;
 
@@ -43,6 +46,17 @@ pub async fn run() -> Result<Outcomes> {
 }
 
 impl Drill {
+    /// Waits for a copy of the files that began after this call. The status shows the copy of a lost claim for a few seconds more.
+    async fn await_new_copy(&self, member: &str) -> Result<()> {
+        let began = Timestamp::now();
+        await_condition(&format!("{member} has a new copy"), SOON, async || {
+            let status = self.status(FILES).await?;
+            ensure!(as_of(copy_in(&status, member)?)? > began, "{status}");
+            Ok(())
+        })
+        .await
+    }
+
     async fn promote(&self, member: &str) -> Result<()> {
         for writes in &self.writes {
             let name = writes.store.name;
