@@ -17,8 +17,9 @@ use tracing_subscriber::{
 use crate::settings::LogFormat;
 
 /// `info`, except for noisy libraries. The consensus engine warns several times a second while a voter is down, which the leader logs
-/// once. The backup library logs each step of each copy. The Kubernetes client logs every failed request, whose caller knows its meaning.
-const DEFAULT_FILTER: &str = "info,openraft=error,rustic_core=warn,kube_client::client=error,kube_client::client::builder=off,kube_client::client::tls=warn";
+/// once. The backup library logs each step of each copy, and its time library warns at each step in an image without time zones.
+/// The Kubernetes client logs every failed request, whose caller knows its meaning.
+const DEFAULT_FILTER: &str = "info,openraft=error,rustic_core=warn,jiff=error,kube_client::client=error,kube_client::client::builder=off,kube_client::client::tls=warn";
 
 /// Why logging could not be started.
 #[derive(Debug, thiserror::Error)]
