@@ -235,7 +235,10 @@ pub(super) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
     }
     let mut overridden = spec.in_member(|key| attributes.label((member, owner), key))?;
     if *owner != key.owner {
-        overridden.as_ref().unwrap_or(&spec).check_as_guest()?;
+        let here = overridden.as_ref().unwrap_or(&spec);
+        here.check_as_guest()?;
+        let (_, granted) = grant::covering_grant(&grants, key, &spec.kinds())?;
+        granted.check_external_names(here)?;
     }
     if let Some(inventory) = &mut inventory {
         check_is_newest(slice, placement, is_trial, inventory)?;

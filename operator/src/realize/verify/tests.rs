@@ -211,6 +211,29 @@ fn a_host_outside_the_domicile_refuses_even_a_granted_workload() {
 }
 
 #[test]
+fn a_guests_external_name_needs_unrestricted_egress_also_in_an_override() {
+    let service = |spec| json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": spec});
+    let alias = json!({"type": "ExternalName", "externalName": "db.example"});
+    let plain = || Case::of(service(json!({"ports": [{"port": 80}]})));
+    let written = Case::of(service(alias.clone()));
+    let overridden = plain().with_spec(|spec| {
+        let change = json!({"manifests": {"kind": "Service"}, "merge": {"spec": alias}});
+        spec.overrides = vec![serde_json::from_value(change).unwrap()];
+    });
+    assert_eq!(refusal(&plain()), "verified");
+    for mut case in [written, overridden] {
+        let refused = refusal(&case);
+        assert!(
+            refused.contains("Service 'db' must not set `spec.type: ExternalName`")
+                && refused.contains("`egress: Any`"),
+            "{refused}"
+        );
+        case.grants[0].limits.egress = grant::Egress::Any;
+        assert_eq!(refusal(&case), "verified");
+    }
+}
+
+#[test]
 fn a_signed_specification_that_breaks_a_rule_is_refused() {
     let case = case().with_spec(|spec| spec.manifests.clear());
     assert_eq!(

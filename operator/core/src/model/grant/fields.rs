@@ -1,9 +1,9 @@
 //! Checks the fields of a guest's objects against the lists of its grant.
 
-use super::{HostRules, hostnames};
+use super::{Egress, Grant, HostRules, hostnames};
 use crate::{
     json::Json,
-    workload::{GroupKind, Manifest},
+    workload::{GroupKind, Manifest, SpecError, WorkloadSpec},
 };
 
 /// Annotations that steer how Hanse applies an object, and no controller of the host.
@@ -90,6 +90,26 @@ impl HostRules {
             let (key, _) = annotations.iter().find(|(key, _)| !is_allowed(key))?;
             Some((field, &**key))
         })
+    }
+}
+
+impl Grant {
+    /// Refuses a Service of type `ExternalName` unless the guest may reach every destination anyway. To be called with the overrides for
+    /// this host applied.
+    pub fn check_external_names(&self, spec: &WorkloadSpec) -> Result<(), SpecError> {
+        let is_alias = |manifest: &&Manifest| {
+            let service_type = manifest.object().pointer("/spec/type");
+            manifest.group_kind().is("", "Service")
+                && service_type.and_then(Json::as_str) == Some("ExternalName")
+        };
+        match spec.manifests.iter().find(is_alias) {
+            Some(service) if self.limits.egress != Egress::Any => Err(SpecError::NotAsGuest {
+                object: service.to_string(),
+                field: "spec.type: ExternalName",
+                why: "an ingress controller would follow the name into private networks; let the pods use the name directly, or ask the host to set `egress: Any` in its HostingPolicy",
+            }),
+            Some(_) | None => Ok(()),
+        }
     }
 }
 

@@ -261,3 +261,15 @@ fn warnings_name_open_limits_and_custom_kinds() {
         ]
     );
 }
+
+#[test]
+fn unrestricted_egress_is_a_warning_also_for_services_without_pods() {
+    let mut grant = grant(&["Service"]);
+    grant.limits.quota.insert("services".into(), "5".into());
+    assert_eq!(warnings(&grant, &strict()), [""; 0]);
+    grant.limits.egress = Egress::Any;
+    assert_eq!(
+        warnings(&grant, &strict()),
+        ["lets Services of type `ExternalName` lead to private networks"]
+    );
+}

@@ -56,6 +56,8 @@ pub fn warnings(grant: &Grant, rules: &HostRules) -> Vec<String> {
     }
     if is_made && pods && grant.limits.egress == Egress::Any {
         warnings.push("lets pods reach private networks".to_owned());
+    } else if services && grant.limits.egress == Egress::Any {
+        warnings.push("lets Services of type `ExternalName` lead to private networks".to_owned());
     }
     warnings.extend(
         grant
