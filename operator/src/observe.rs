@@ -67,6 +67,7 @@ mod level;
 pub(crate) mod member;
 mod memory;
 mod motions;
+mod pace;
 mod problems;
 mod questions;
 mod readers;

@@ -34,7 +34,7 @@ use hanse_crds::{FederatedWorkload, names};
 use kube::ResourceExt;
 use tokio::time::Instant;
 
-use super::gitops::Lag;
+use super::{gitops::Lag, pace::Pace};
 
 /// Annotation on a workload: the federation whose generation [`names::SYNCED_ANNOTATION`] names.
 pub(crate) const FEDERATION_ANNOTATION: &str = "hanse.dev/federation";
@@ -148,6 +148,8 @@ pub(crate) struct Memory {
     pub(crate) decided: u64,
     /// The ledger's versions since a `GitOps` object last equalled it.
     pub(crate) lag: Lag,
+    /// The resealings that former readers have caused.
+    pub(crate) pace: Pace,
 }
 
 /// The slice's row of one workload.

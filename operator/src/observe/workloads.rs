@@ -167,6 +167,7 @@ impl Observer<'_> {
                 (Some(seen), Some(newest)) => {
                     agenda.mark_all(newest.changed_workloads(seen).map(object_key));
                     self.mark_takeovers(seen, newest, agenda);
+                    self.mark_revocations(seen, newest, agenda);
                     let key =
                         |slice: &Slice| slice.members.get(&self.cluster.member).map(|row| row.key);
                     if newest.federation.level != seen.federation.level || key(newest) != key(seen)

@@ -1,16 +1,17 @@
 //! Puts a workload again that no user has edited: a referenced object has changed, a key is retired, or its Secrets are still in clear.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use hanse_core::{
     command::Command,
-    id::Generation,
+    id::{Generation, MemberName},
     level::Level,
     per_host::changed_keys,
     slice::{OwnedWorkload, Slice},
     state::Outcome,
 };
 use kube::runtime::events::{Event, EventType};
+use tokio::time::Instant;
 
 use super::{Observer, object_key};
 use crate::{
@@ -26,6 +27,19 @@ use crate::{
 };
 
 const WERE_IN_CLEAR: &str = "its Secrets are sealed now. Until now every voter could read them, and older backups still hold them: change their values";
+
+/// The warning for the users of a workload whose old key these members have. `None` if there is no such member.
+fn known_to(members: &BTreeSet<MemberName>) -> Option<String> {
+    let names: Vec<_> = members.iter().take(8).map(ToString::to_string).collect();
+    (!names.is_empty()).then(|| format!("its Secrets are sealed with a new key. The old key is known to {}, which may no longer host it or has rotated its own key: change the values", names.join(", ")))
+}
+
+/// The end of a round that has nothing to renew now. With a `pause` the round runs again after it.
+fn postponed(round: &Round<'_>, pause: Option<Duration>) -> Option<Step> {
+    let pause = pause?;
+    round.problems.set(round.key, None);
+    Some(Step::Finished(Next::After(pause)))
+}
 
 impl Observer<'_> {
     /// Marks the workloads of a namespace whose shareable objects change.
@@ -72,26 +86,50 @@ impl Observer<'_> {
                 && first() == Some(here)
     }
 
-    /// The warning for its users if the workload needs a new key.
-    fn exposure(&self, round: &Round<'_>, owned: &OwnedWorkload) -> Option<String> {
-        let Some(sealed) = &owned.spec.sealed else {
-            return owned
-                .spec
-                .has_clear_values()
-                .then(|| WERE_IN_CLEAR.to_owned());
+    /// The members that have the key of the workload and should not have it any more.
+    fn retired(&self, round: &Round<'_>, owned: &OwnedWorkload) -> BTreeSet<MemberName> {
+        match (self.readers.of(round.key), &owned.spec.sealed) {
+            (Some(noted), Some(sealed)) if noted.circle == sealed.circle => {
+                noted.readers.retired.clone()
+            }
+            _ => BTreeSet::new(),
+        }
+    }
+
+    /// How long the resealing for `retired` waits. It never waits for a cluster of this owner or for a revoked member.
+    fn pause(
+        &self,
+        round: &Round<'_>,
+        slice: &Slice,
+        retired: &BTreeSet<MemberName>,
+    ) -> Option<Duration> {
+        let is_paced = |member: &MemberName| {
+            let row = slice.members.get(member);
+            row.is_some_and(|row| row.owner != self.cluster.owner && !row.lease.is_revoked())
         };
-        let noted = self
-            .readers
-            .of(round.key)
-            .filter(|it| it.circle == sealed.circle)?;
-        let retired: Vec<_> = noted
-            .readers
-            .retired
-            .iter()
-            .take(8)
-            .map(ToString::to_string)
-            .collect();
-        (!retired.is_empty()).then(|| format!("its Secrets are sealed with a new key. The old key is known to {}, which may no longer host it or has rotated its own key: change the values", retired.join(", ")))
+        if retired.is_empty() || !retired.iter().all(is_paced) {
+            return None;
+        }
+        let memory = self.memories.recall(round.at, round.object);
+        memory.pace.rest(retired, Instant::now())
+    }
+
+    /// Marks all workloads when a member is revoked, because that ends the pause before a resealing.
+    pub(super) fn mark_revocations(
+        &self,
+        seen: &Slice,
+        newest: &Slice,
+        agenda: &Agenda<ObjectKey>,
+    ) {
+        let is_revoked = |slice: &Slice, member: &MemberName| {
+            let row = slice.members.get(member);
+            row.is_some_and(|row| row.lease.is_revoked())
+        };
+        if changed_keys(&seen.members, &newest.members)
+            .any(|member| is_revoked(newest, member) && !is_revoked(seen, member))
+        {
+            agenda.mark_all(self.objects.keys());
+        }
     }
 
     /// Renews a workload. `None` if nothing is due. `synced` is the mark of an object that equals the ledger.
@@ -105,10 +143,15 @@ impl Observer<'_> {
             return Ok(None);
         };
         let is_home = owned.home == self.cluster.member;
-        let exposure = self
-            .is_steward(slice, owned)
-            .then(|| self.exposure(round, owned))
-            .flatten();
+        let is_steward = self.is_steward(slice, owned);
+        let is_in_clear = is_steward && owned.spec.has_clear_values();
+        let mut retired = if is_steward {
+            self.retired(round, owned)
+        } else {
+            BTreeSet::new()
+        };
+        let pause = self.pause(round, slice, &retired);
+        let needs_new_key = is_in_clear || !retired.is_empty() && pause.is_none();
         let has_old_signature = is_home
             && slice
                 .members
@@ -119,8 +162,8 @@ impl Observer<'_> {
             .manifests
             .iter()
             .any(|it| it.reference_source() == Some(self.cluster.member.as_str()));
-        if exposure.is_none() && !has_old_signature && !reads_here {
-            return Ok(None);
+        if !needs_new_key && !has_old_signature && !reads_here {
+            return Ok(postponed(round, pause));
         }
         // Sealing would move the workload away from a host that cannot open it.
         if owned.spec.has_clear_values()
@@ -138,16 +181,26 @@ impl Observer<'_> {
         }
         let spec = match self
             .sealing
-            .renewed(round.key, &owned.spec, exposure.is_some())
+            .renewed(round.key, &owned.spec, needs_new_key)
             .await
         {
-            Ok(spec) if spec == *owned.spec && !has_old_signature => return Ok(None),
+            Ok(spec) if spec == *owned.spec && !has_old_signature => {
+                return Ok(postponed(round, pause));
+            }
             Ok(spec) => spec,
             Err(error) => return Ok(Some(round.unsealed(&error))),
         };
         if !self.is_current(round, owned).await {
             return Ok(Some(Step::Finished(Next::Retry)));
         }
+        if spec.sealed == owned.spec.sealed {
+            retired.clear();
+        }
+        let exposure = if is_in_clear {
+            Some(WERE_IN_CLEAR.to_owned())
+        } else {
+            known_to(&retired)
+        };
         // The home keeps the object as its user wrote it. A copy follows the ledger, and so loses values in clear.
         let kept = synced.filter(|_| is_home);
         let command = Command::PutWorkload {
@@ -155,12 +208,15 @@ impl Observer<'_> {
             base: owned.generation,
             spec,
         };
-        self.propose_renewal(round, command, exposure, kept)
-            .await
-            .map(Some)
+        let step = self.propose_renewal(round, command, exposure, kept).await?;
+        if matches!(step, Step::Again) {
+            round.remember(|memory| memory.pace.note(&retired, Instant::now()));
+        }
+        Ok(Some(step))
     }
 
     /// Proposes a renewal. Then publishes the warning `exposure`, and moves the mark `kept` to the new generation.
+    /// The step is [`Step::Again`] only if the ledger has accepted the renewal.
     async fn propose_renewal(
         &self,
         round: &Round<'_>,
