@@ -100,6 +100,26 @@ pub fn allows(domicile: &BTreeSet<String>, jurisdiction: &str) -> bool {
     domicile.is_empty() || domicile.iter().any(|it| is_within(jurisdiction, it))
 }
 
+/// The domicile that allows the places which both domiciles allow. `None` if there is no such place.
+pub(crate) fn common(
+    left: &BTreeSet<String>,
+    right: &BTreeSet<String>,
+) -> Option<BTreeSet<String>> {
+    let is_in_both = |place: &str| allows(left, place) && allows(right, place);
+    let named = left.union(right).filter(|place| is_in_both(place));
+    let mut places: BTreeSet<String> = named.cloned().collect();
+    if left.is_empty() || right.is_empty() {
+        return Some(places);
+    }
+    // Two groups may overlap while neither is a part of the other.
+    for place in GROUPS.iter().flat_map(|(_, members)| members.iter()) {
+        if is_in_both(place) && !places.iter().any(|outer| is_within(place, outer)) {
+            places.insert((*place).to_owned());
+        }
+    }
+    (!places.is_empty()).then_some(places)
+}
+
 /// Why the domicile excludes a member with this jurisdiction, as a phrase after the member's name.
 #[must_use]
 pub fn objection(domicile: &BTreeSet<String>, jurisdiction: &str) -> Option<String> {

@@ -34,6 +34,20 @@ impl HostOwners {
                 .is_some_and(|names| names.contains(host.as_str()))
     }
 
+    /// The owners that both these and `main` allow. An owner that one list names and the other list allows by `*` stays named.
+    pub(super) fn within(&self, main: &Self) -> Self {
+        match (self.only(), main.only()) {
+            (_, None) => self.clone(),
+            (None, Some(_)) => main.clone(),
+            (Some(own), Some(allowed)) => Self(Some(own & allowed)),
+        }
+    }
+
+    /// The names, unless any owner is allowed.
+    fn only(&self) -> Option<&BTreeSet<String>> {
+        self.0.as_ref().filter(|names| !names.contains("*"))
+    }
+
     pub(super) fn check(&self) -> Result<(), SpecError> {
         let is_valid = |name: &String| name == "*" || name.parse::<OwnerName>().is_ok();
         if self
