@@ -44,6 +44,25 @@ spec:
         template: {metadata: {labels: {app: vault}}, spec: {containers: [{name: app, image: app}]}}
 ";
 
+/// A companion that would allow both other owners. It is applied before its main workload, as in the output of `wrap`.
+const BUNDLE: &str = "
+apiVersion: hanse.dev/v1alpha1
+kind: FederatedWorkload
+metadata: {name: app.chart, namespace: jobs}
+spec:
+  bundle: {revision: first, main: {name: app, namespace: chart}}
+  placement: {mode: Duplicated, owners: [lubeck, riga]}
+  manifests: [{apiVersion: v1, kind: Secret, metadata: {name: far}, stringData: {password: far}}]
+---
+apiVersion: hanse.dev/v1alpha1
+kind: FederatedWorkload
+metadata: {name: app, namespace: chart}
+spec:
+  bundle: {revision: first, companions: [{workload: {name: app.chart, namespace: jobs}, awaited: true}]}
+  placement: {mode: Duplicated, owners: [riga]}
+  manifests: [{apiVersion: v1, kind: Secret, metadata: {name: near}, stringData: {password: near}}]
+";
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "`.ci/run stories` runs it"]
 async fn secrets_stay_secret_and_two_owners_expel_the_leader() -> Result<()> {
@@ -51,6 +70,7 @@ async fn secrets_stay_secret_and_two_owners_expel_the_leader() -> Result<()> {
     plans[2].operator_flags = shared();
     let mut fleet = Fleet::federated("trust", plans).await?;
     a_reference_needs_the_label_and_only_named_owners_read(&fleet).await?;
+    a_companion_has_the_readers_of_its_main_workload(&fleet).await?;
     both_readers_rotate_their_keys(&fleet).await?;
     the_secrets_fail_over_without_the_home(&mut fleet).await?;
     the_stranger_has_no_value(&mut fleet).await?;
@@ -117,6 +137,42 @@ async fn a_reference_needs_the_label_and_only_named_owners_read(fleet: &Fleet) -
     )
     .await
     .map(drop)
+}
+
+async fn a_companion_has_the_readers_of_its_main_workload(fleet: &Fleet) -> Result<()> {
+    let shows = async |path: &str, value: &str| {
+        fleet
+            .await_value(HOME, "fwl/app.chart", "jobs", path, value)
+            .await
+    };
+    let allow = async |owners: &str| {
+        let patch = format!(r#"{{"spec":{{"placement":{{"owners":{owners}}}}}}}"#);
+        let line = format!("-n chart patch fwl app --type=merge -p {patch}");
+        kubectl(fleet, HOME, &line).await
+    };
+    fleet.create_namespaces(HOME, &["chart", "jobs"]).await?;
+    fleet.apply_yaml(HOME, BUNDLE).await?;
+    shows("{.status.secretReaders[*]}", "bergen riga").await?;
+
+    allow("[]").await?;
+    shows("{.status.secretReaders[*]}", HOME).await?;
+    let warned = "the Event names the only former reader";
+    await_condition(warned, Duration::from_mins(1), async || {
+        let line = "-n jobs get events --field-selector=reason=RotateSecrets";
+        let events = kubectl(fleet, HOME, line).await?;
+        ensure!(
+            events.contains(HOST) && !events.contains(STRANGER),
+            "the Events are {events}"
+        );
+        Ok(())
+    })
+    .await?;
+
+    allow(r#"["riga"]"#).await?;
+    shows("{.status.secretReaders[*]}", "bergen riga").await?;
+    shows("{.spec.placement.owners[*]}", "lubeck riga").await?;
+    kubectl(fleet, HOME, "-n chart delete fwl app --timeout=90s").await?;
+    shows("{.metadata.name}", "").await
 }
 
 async fn both_readers_rotate_their_keys(fleet: &Fleet) -> Result<()> {

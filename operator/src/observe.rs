@@ -22,6 +22,7 @@
 //! events. [`edit`] decides about a workload, [`round`] executes the decision, [`copy`] writes the
 //! copy of it, [`memory`] is the state kept between
 //! rounds. [`gitops`] has the rules for objects that several clusters apply from one repository.
+//! [`bundle`] gives a companion the limits of its main workload.
 //! [`level`] says what the federation can be told. This cluster's own grants and attributes, read from the watches, are published through [`terms`], because a
 //! host decides by its own API server's objects only.
 //!
@@ -47,6 +48,7 @@ use crate::{
 };
 
 mod answered;
+mod bundle;
 mod capacity;
 mod checkup;
 mod convert;

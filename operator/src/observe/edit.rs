@@ -150,6 +150,8 @@ pub(crate) struct Memory {
     pub(crate) lag: Lag,
     /// The resealings that former readers have caused.
     pub(crate) pace: Pace,
+    /// The specification of a companion that waits for its main workload, and since when.
+    pub(crate) awaits_main: Option<(Digest, Instant)>,
 }
 
 /// The slice's row of one workload.

@@ -1,6 +1,6 @@
 //! Executes one decision about one `FederatedWorkload`: writes the object, or proposes to the ledger.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use hanse_core::{
     command::Command,
@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::{
     answered::PROPOSE_AGAIN,
+    bundle,
     edit::{Decision, FEDERATION_ANNOTATION, Memory, Synced},
     editable, gitops,
     memory::Memories,
@@ -30,6 +31,9 @@ use crate::{
     seal::SealError,
     uplink::{Uplink, UplinkGone},
 };
+
+/// How long a companion waits for its main workload before its status shows a problem. `kubectl` applies the main workload last.
+const MAIN_FOLLOWS_WITHIN: Duration = Duration::from_secs(10);
 
 /// Why a round could not execute its decision.
 #[derive(Debug, thiserror::Error)]
@@ -256,17 +260,65 @@ impl Round<'_> {
         (!rest.is_zero()).then_some(Step::Finished(Next::After(rest)))
     }
 
+    /// Narrows a companion to the limits of its main workload. Returns the end of the round if the companion cannot be proposed now.
+    async fn narrow(
+        &self,
+        spec: &mut WorkloadSpec,
+        stored: Option<&WorkloadSpec>,
+        digest: Digest,
+    ) -> Option<Step> {
+        let main_key = spec.main_workload(self.key)?;
+        let Some(slice) = self.uplink.slice().borrow().clone() else {
+            return Some(Step::Finished(Next::Retry));
+        };
+        let main = bundle::main_of(&slice, self.key, spec).map(|row| &*row.spec);
+        match bundle::rules_for_edit(spec, stored, main) {
+            Ok(rules) => {
+                if !bundle::is_main_current(self.uplink, &slice, self.key, spec).await {
+                    return Some(Step::Finished(Next::Retry));
+                }
+                self.remember(|memory| memory.awaits_main = None);
+                spec.placement = rules;
+                None
+            }
+            Err(why) => {
+                let (namespace, name) = (&main_key.namespace, &main_key.name);
+                let message = format!("its main workload '{namespace}/{name}' {why}");
+                Some(self.await_main(digest, message))
+            }
+        }
+    }
+
+    /// Ends the round of a companion that does not fit its main workload. A change of the main workload starts the next round.
+    fn await_main(&self, digest: Digest, message: String) -> Step {
+        let since = match self.memories.recall(self.at, self.object).awaits_main {
+            Some((waiting, since)) if waiting == digest => since,
+            Some(_) | None => Instant::now(),
+        };
+        self.remember(|memory| memory.awaits_main = Some((digest, since)));
+        let rest = MAIN_FOLLOWS_WITHIN.saturating_sub(since.elapsed());
+        if rest.is_zero() {
+            self.complain("InvalidSpec", message);
+            return Step::Finished(Next::After(PROPOSE_AGAIN));
+        }
+        self.problems.set(self.key, None);
+        Step::Finished(Next::After(rest))
+    }
+
     async fn put(
         &self,
         object: &FederatedWorkload,
         base: Generation,
-        spec: WorkloadSpec,
+        mut spec: WorkloadSpec,
     ) -> Result<Step, RoundError> {
         let digest = spec.digest();
         let stored = self.owned.filter(|it| !it.removed).map(|it| &*it.spec);
         if self.index < base.0 && spec.has_secrets() {
             // Placeholders stand for the values of `base`.
             return Ok(self.wait_for_newer());
+        }
+        if let Some(step) = Box::pin(self.narrow(&mut spec, stored, digest)).await {
+            return Ok(step);
         }
         let spec = match self.sealing.for_ledger(self.key, spec, stored).await {
             Ok(spec) => spec,

@@ -1,13 +1,15 @@
 //! Turns a specification as a user wrote it into the specification of the ledger: references read, values sealed.
 
+use std::collections::BTreeSet;
+
 use hanse_core::{
-    id::{MemberName, WorkloadKey},
+    id::{Digest, MemberName, WorkloadKey},
     state::CircleRef,
-    workload::{Manifest, Values, WorkloadSpec},
+    workload::{Manifest, PlacementRules, Values, WorkloadSpec},
 };
 use hanse_crds::names;
 
-use super::shareable::Shareable;
+use super::{bundle::main_of, shareable::Shareable};
 use crate::{
     cluster::Cluster,
     seal::{Circles, SealError, seal},
@@ -80,27 +82,65 @@ impl<'a> Sealing<'a> {
         self.finish(key, draft).await
     }
 
-    /// `stored` with the current values of the references that were read here. With `needs_new_key` the ciphertext is replaced in any case.
+    /// `stored` with `rules`, if given, and with the current values of the references that were read here.
+    /// With `needs_new_key` the ciphertext is replaced in any case.
     pub(super) async fn renewed(
         &self,
         key: &WorkloadKey,
         stored: &WorkloadSpec,
+        rules: Option<PlacementRules>,
         needs_new_key: bool,
     ) -> Result<WorkloadSpec, SealError> {
-        let mut draft = self.draft(key, stored.clone(), Some(stored)).await?;
+        let mut spec = stored.clone();
+        if let Some(rules) = rules {
+            spec.placement = rules;
+        }
+        let mut draft = self.draft(key, spec, Some(stored)).await?;
         if needs_new_key {
             draft.spec.sealed = None;
         }
         self.finish(key, draft).await
     }
 
+    /// The members that may read the values of `stored` and may not read those of `renewed`.
+    pub(super) async fn shut_out(
+        &self,
+        key: &WorkloadKey,
+        stored: &WorkloadSpec,
+        renewed: &WorkloadSpec,
+    ) -> Result<BTreeSet<MemberName>, SealError> {
+        let [before, after] = [stored, renewed].map(|spec| spec.audience(&key.namespace));
+        if stored.sealed.is_none() || before == after {
+            return Ok(BTreeSet::new());
+        }
+        // A circle that does not exist is missing all members of its audience.
+        let id = Digest(self.cluster.entropy.bytes());
+        let [before, after] = [before, after].map(|audience| CircleRef {
+            id,
+            owner: key.owner.clone(),
+            audience,
+        });
+        let allowed = self.circles.readers(&after).await?.missing;
+        let former = self.circles.readers(&before).await?.missing.into_keys();
+        Ok(former
+            .filter(|member| !allowed.contains_key(member))
+            .collect())
+    }
+
     /// The specification for a question. A question shares no key, so values for another audience are withheld.
     pub(super) async fn for_question(
         &self,
         key: &WorkloadKey,
-        written: WorkloadSpec,
+        mut written: WorkloadSpec,
         stored: Option<&WorkloadSpec>,
     ) -> Result<WorkloadSpec, SealError> {
+        let slice = self.uplink.slice().borrow().clone();
+        if let Some(slice) = &slice
+            && let Some(main) = main_of(slice, key, &written)
+            && let Ok(rules) = written.placement.within(&main.spec.placement)
+        {
+            written.placement = rules;
+        }
         let mut draft = self.draft(key, written, stored).await?;
         if draft.is_sealed() {
             return Ok(draft.spec);
@@ -126,6 +166,12 @@ impl<'a> Sealing<'a> {
         stored: &WorkloadSpec,
     ) -> Option<bool> {
         let mut spec = written.clone();
+        // The stored version of a companion has the limits that its main workload had at that time.
+        if spec.main_workload(key).is_some()
+            && let Ok(rules) = spec.placement.within(&stored.placement)
+        {
+            spec.placement = rules;
+        }
         for reference in spec
             .manifests
             .iter_mut()

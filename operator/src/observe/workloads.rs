@@ -9,7 +9,6 @@ use std::{collections::BTreeSet, fmt::Debug, ops::ControlFlow, sync::Arc};
 use hanse_core::{
     id::{MemberName, WorkloadKey},
     slice::{OwnedWorkload, Slice},
-    workload::WorkloadSpec,
 };
 use hanse_crds::FederatedWorkload;
 use k8s_openapi::{
@@ -168,6 +167,7 @@ impl Observer<'_> {
                     agenda.mark_all(newest.changed_workloads(seen).map(object_key));
                     self.mark_takeovers(seen, newest, agenda);
                     self.mark_revocations(seen, newest, agenda);
+                    self.mark_companions(seen, newest, agenda);
                     let key =
                         |slice: &Slice| slice.members.get(&self.cluster.member).map(|row| row.key);
                     if newest.federation.level != seen.federation.level || key(newest) != key(seen)
@@ -382,11 +382,15 @@ impl Observer<'_> {
         }
     }
 
-    /// The decision about an object that differs from the ledger only in that its values are in clear: two clusters apply one file.
+    /// The decision about an object that differs from the ledger only in that its values are in clear, or in the limits of its main
+    /// workload: two clusters apply one file.
     async fn as_stored(&self, round: &Round<'_>, written: Written) -> Option<Decision> {
         let (owned, spec) = (
             round.owned?,
-            written.spec.ok().filter(WorkloadSpec::has_secrets)?,
+            written
+                .spec
+                .ok()
+                .filter(|spec| spec.has_secrets() || spec.main_workload(round.key).is_some())?,
         );
         let sealed = self
             .sealing

@@ -1,14 +1,16 @@
-//! Puts a workload again that no user has edited: a referenced object has changed, a key is retired, or its Secrets are still in clear.
+//! Puts a workload again that no user has edited: a referenced object has changed, a key is retired, its Secrets are still in clear,
+//! or its main workload has other limits.
 
 use std::{collections::BTreeSet, time::Duration};
 
 use hanse_core::{
     command::Command,
-    id::{Generation, MemberName},
+    id::{Generation, MemberName, WorkloadKey},
     level::Level,
     per_host::changed_keys,
     slice::{OwnedWorkload, Slice},
     state::Outcome,
+    workload::PlacementRules,
 };
 use kube::runtime::events::{Event, EventType};
 use tokio::time::Instant;
@@ -21,6 +23,7 @@ use crate::{
     },
     observe::{
         answered::PROPOSE_AGAIN,
+        bundle::{is_main_current, main_of, rules_for_renewal},
         edit::Synced,
         round::{Round, RoundError, Step},
     },
@@ -132,6 +135,65 @@ impl Observer<'_> {
         }
     }
 
+    /// Marks the companions of each edited main workload, and all companions when another cluster of this owner loses its lease.
+    pub(super) fn mark_companions(&self, seen: &Slice, newest: &Slice, agenda: &Agenda<ObjectKey>) {
+        let is_held = |slice: &Slice, member: &MemberName| {
+            let row = slice.members.get(member);
+            row.is_some_and(|row| row.owner == self.cluster.owner && row.lease.is_held())
+        };
+        let is_lost = changed_keys(&seen.members, &newest.members)
+            .any(|member| is_held(seen, member) && !is_held(newest, member));
+        let generation =
+            |slice: &Slice, key: &WorkloadKey| slice.workload(key).map(|row| row.generation);
+        let mains: Vec<&WorkloadKey> = if is_lost {
+            newest.workloads.keys().collect()
+        } else {
+            let changed = newest.changed_workloads(seen);
+            changed
+                .filter(|key| generation(seen, key) != generation(newest, key))
+                .collect()
+        };
+        let companions: Vec<_> = mains
+            .into_iter()
+            .filter_map(|key| Some(newest.workload(key)?.spec.companions(key)))
+            .flatten()
+            .collect();
+        if !companions.is_empty() {
+            agenda.mark_all(companions.iter().map(object_key));
+        }
+    }
+
+    /// The rules that this cluster has to give a companion, if the ledger has other rules. `is_synced` says that the object has no edit.
+    ///
+    /// Only the home knows the companion's own rules, so only the home widens it. While the home is lost, the home of the main workload
+    /// narrows it.
+    fn due_rules(
+        &self,
+        round: &Round<'_>,
+        slice: &Slice,
+        owned: &OwnedWorkload,
+        is_synced: bool,
+    ) -> Option<PlacementRules> {
+        let main = main_of(slice, round.key, &owned.spec).filter(|_| !owned.removed)?;
+        let here = &self.cluster.member;
+        let home = slice.members.get(&owned.home);
+        let stands_in = main.home == *here && home.is_some_and(|row| !row.lease.is_held());
+        if !stands_in && !self.is_steward(slice, owned) {
+            return None;
+        }
+        let mut own = owned.spec.placement.clone();
+        if let Some(object) = round.object.filter(|_| is_synced && owned.home == *here) {
+            let memory = self.memories.recall(round.at, round.object);
+            own = self
+                .written((round.key, object), &memory, slice)
+                .spec
+                .ok()?
+                .placement;
+        }
+        let rules = rules_for_renewal(&own, &main.spec.placement);
+        (rules != owned.spec.placement).then_some(rules)
+    }
+
     /// Renews a workload. `None` if nothing is due. `synced` is the mark of an object that equals the ledger.
     pub(super) async fn renew(
         &self,
@@ -162,7 +224,8 @@ impl Observer<'_> {
             .manifests
             .iter()
             .any(|it| it.reference_source() == Some(self.cluster.member.as_str()));
-        if !needs_new_key && !has_old_signature && !reads_here {
+        let rules = self.due_rules(round, slice, owned, synced.is_some());
+        if rules.is_none() && !needs_new_key && !has_old_signature && !reads_here {
             return Ok(postponed(round, pause));
         }
         // Sealing would move the workload away from a host that cannot open it.
@@ -176,18 +239,24 @@ impl Observer<'_> {
         {
             return Ok(Some(Step::Finished(Next::After(PROPOSE_AGAIN))));
         }
-        if !self.is_genuine(slice, round.key, owned).await {
+        if !self.is_genuine(slice, round.key, owned).await
+            || rules.is_some() && !is_main_current(self.uplink, slice, round.key, &owned.spec).await
+        {
             return Ok(Some(Step::Finished(Next::Retry)));
         }
         let spec = match self
             .sealing
-            .renewed(round.key, &owned.spec, needs_new_key)
+            .renewed(round.key, &owned.spec, rules, needs_new_key)
             .await
         {
             Ok(spec) if spec == *owned.spec && !has_old_signature => {
                 return Ok(postponed(round, pause));
             }
             Ok(spec) => spec,
+            Err(error) => return Ok(Some(round.unsealed(&error))),
+        };
+        let shut_out = match self.sealing.shut_out(round.key, &owned.spec, &spec).await {
+            Ok(members) => members,
             Err(error) => return Ok(Some(round.unsealed(&error))),
         };
         if !self.is_current(round, owned).await {
@@ -199,7 +268,7 @@ impl Observer<'_> {
         let exposure = if is_in_clear {
             Some(WERE_IN_CLEAR.to_owned())
         } else {
-            known_to(&retired)
+            known_to(&(&retired | &shut_out))
         };
         // The home keeps the object as its user wrote it. A copy follows the ledger, and so loses values in clear.
         let kept = synced.filter(|_| is_home);
