@@ -3,12 +3,17 @@
 //! The output of kustomize, `helm template` and `kubectl get -o yaml` is meant for one cluster. [`exported`] leaves out the parts that
 //! belong to that cluster, [`hooks`] translates Helm's hooks, and [`bundle`] splits a large chart. Each change is noted on standard error.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 use clap::Args;
 use hanse_core::{
-    id::ObjectName,
-    workload::{Departure, ENDPOINTS_ANNOTATION, Manifest, Mode},
+    description::is_jurisdiction,
+    id::{ObjectName, OwnerName},
+    jurisdiction::MAX_DOMICILE,
+    workload::{Departure, ENDPOINTS_ANNOTATION, MAX_OWNERS, Manifest, Mode},
 };
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -68,6 +73,12 @@ pub(crate) struct Wrap {
     /// A service mesh connects the members, so replicas need not run beside the Services that they use.
     #[arg(long)]
     mesh: bool,
+    /// The other owners that may host it and read its Secrets, separated by commas; `*` for any, and `--owners=` for none.
+    #[arg(long, value_parser = owners)]
+    owners: Option<BTreeSet<String>>,
+    /// The jurisdictions that it must stay in, separated by commas, such as `EU,CH`.
+    #[arg(long, value_name = "PLACES", value_parser = domicile)]
+    domicile: Option<BTreeSet<String>>,
 }
 
 /// The modes, in the words of the workload.
@@ -83,6 +94,36 @@ fn mode(word: &str) -> Result<Mode, String> {
     found
         .map(|(_, mode)| mode)
         .ok_or_else(|| format!("must be one of {names}"))
+}
+
+fn owners(text: &str) -> Result<BTreeSet<String>, String> {
+    if text.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let names = separated(text, MAX_OWNERS)?;
+    for name in names.iter().filter(|name| *name != "*") {
+        name.parse::<OwnerName>()
+            .map_err(|error| error.to_string())?;
+    }
+    Ok(names)
+}
+
+fn domicile(text: &str) -> Result<BTreeSet<String>, String> {
+    let places = separated(text, MAX_DOMICILE)?;
+    if let Some(place) = places.iter().find(|place| !is_jurisdiction(place)) {
+        return Err(format!(
+            "'{place}' must be a jurisdiction in capital letters, such as `CH`, `US-CA` or `EU`"
+        ));
+    }
+    Ok(places)
+}
+
+fn separated(text: &str, most: usize) -> Result<BTreeSet<String>, String> {
+    let words: BTreeSet<_> = text.split(',').map(|word| word.trim().to_owned()).collect();
+    if words.len() > most {
+        return Err(format!("must have at most {most} names"));
+    }
+    Ok(words)
 }
 
 /// Reads, wraps and writes.
@@ -141,13 +182,31 @@ fn wrapped(input: &mut Input, wrap: &Wrap, namespace: Option<&str>) -> Result<Ve
     input.drop_repeated(namespace.as_deref().unwrap_or_default());
     let revision = revision(&input.objects);
     hooks::translate(input, &revision);
+    let limits: BTreeMap<_, _> = [("owners", &wrap.owners), ("domicile", &wrap.domicile)]
+        .into_iter()
+        .filter_map(|(field, names)| Some((field, names.as_ref()?)))
+        .collect();
+    // Other limits make another revision of the bundle, and run no hook again.
+    let revision = if limits.is_empty() {
+        revision
+    } else {
+        format!(
+            "{:.16x}",
+            Sha256::digest(json!([revision, limits]).to_string())
+        )
+    };
     let chart = Chart {
         name: &wrap.name,
         namespace: namespace.as_deref(),
         mode: wrap.mode,
         revision: &revision,
     };
-    let workloads = chart.workloads(input)?;
+    let mut workloads = chart.workloads(input)?;
+    for workload in &mut workloads {
+        for (field, names) in &limits {
+            workload["spec"]["placement"][*field] = json!(names);
+        }
+    }
     if workloads
         .iter()
         .any(|it| it.to_string().len() > CLIENT_SIDE_BYTES)

@@ -4,14 +4,19 @@ use crate::yaml;
 fn wrap(text: &str, namespace: Option<&str>) -> Result<(Vec<Value>, Vec<String>), String> {
     let mut input = Input::default();
     input.add_bytes("in.yaml", text.as_bytes())?;
-    let wrap = Wrap {
+    Ok((wrapped(&mut input, &arguments(), namespace)?, input.notes))
+}
+
+fn arguments() -> Wrap {
+    Wrap {
         name: "web".to_owned(),
         filename: Vec::new(),
         mode: Mode::Divided,
         recursive: false,
         mesh: false,
-    };
-    Ok((wrapped(&mut input, &wrap, namespace)?, input.notes))
+        owners: None,
+        domicile: None,
+    }
 }
 
 /// The notes, and the workload as YAML.
@@ -163,4 +168,39 @@ fn a_large_chart_becomes_workloads_that_name_each_other() {
         );
     }
     assert!(notes.last().unwrap().contains("--server-side"));
+}
+
+#[test]
+fn owners_and_domicile_are_set_on_every_workload_of_a_bundle() {
+    let text = object("Secret", "name: near") + &object("Secret", "name: far, namespace: jobs");
+    let mut input = Input::default();
+    input.add_bytes("in.yaml", text.as_bytes()).unwrap();
+    let limited = Wrap {
+        owners: Some(owners("").unwrap()),
+        domicile: Some(domicile("EU, CH").unwrap()),
+        ..arguments()
+    };
+    let workloads = wrapped(&mut input, &limited, Some("shop")).unwrap();
+    let (unlimited, _) = wrap(&text, Some("shop")).unwrap();
+    assert_eq!(workloads.len(), 2);
+    for (workload, before) in workloads.iter().zip(&unlimited) {
+        let (spec, before) = (&workload["spec"], &before["spec"]);
+        assert_eq!(spec["placement"]["owners"], json!([]));
+        assert_eq!(spec["placement"]["domicile"], json!(["CH", "EU"]));
+        assert_eq!(before["placement"].get("owners"), None);
+        assert_ne!(spec["bundle"]["revision"], before["bundle"]["revision"]);
+        assert!(yaml::write(workload).unwrap().contains("owners: []"));
+    }
+}
+
+#[test]
+fn a_misspelt_owner_or_jurisdiction_is_refused() {
+    assert_eq!(json!(owners("beta,*").unwrap()), json!(["*", "beta"]));
+    for text in ["Beta", "beta,", "beta gamma"] {
+        assert!(owners(text).is_err(), "{text}");
+    }
+    for text in ["", "eu", "EU,"] {
+        let error = domicile(text).unwrap_err();
+        assert!(error.contains("such as `CH`"), "{error}");
+    }
 }

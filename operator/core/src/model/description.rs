@@ -231,8 +231,9 @@ fn is_label_value(value: &str) -> bool {
         && outer(bytes.last())
 }
 
-/// `[A-Z][A-Z0-9-]{0,31}`
-pub(crate) fn is_jurisdiction(value: &str) -> bool {
+/// Whether it has the form of a jurisdiction: `[A-Z][A-Z0-9-]{0,31}`.
+#[must_use]
+pub fn is_jurisdiction(value: &str) -> bool {
     let bytes = value.as_bytes();
     let inner = |byte: &u8| byte.is_ascii_uppercase() || byte.is_ascii_digit() || *byte == b'-';
     bytes.len() <= MAX_JURISDICTION

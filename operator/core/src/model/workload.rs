@@ -67,7 +67,7 @@ mod timetable;
 mod together;
 mod wave;
 
-pub use audience::{Audience, HostOwners};
+pub use audience::{Audience, HostOwners, MAX_OWNERS};
 pub use autoscale::Autoscaler;
 pub use bundle::{Bundle, Companion, MAX_COMPANIONS, WorkloadRef};
 pub use data::{DataDriver, DataRules};

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The most names in `placement.owners`; the CRD states the same bound.
-const MAX_OWNERS: usize = 64;
+pub const MAX_OWNERS: usize = 64;
 
 /// `placement.owners`: names of owners, or `*`. `None` allows any owner.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
