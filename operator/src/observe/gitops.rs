@@ -87,7 +87,7 @@ impl Divergence {
 /// The memory of an object since it last equalled the ledger.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Lag {
-    /// The ledger's versions, the oldest first.
+    /// The ledger's versions, the oldest first. Their owner signed each, and most voters had it as the current version.
     versions: Vec<(Generation, Arc<WorkloadSpec>)>,
     /// The digest in the ledger, `None` after a deletion, and when this process first saw it. A renewal keeps the digest.
     ledger: Option<(Option<Digest>, Instant)>,
@@ -104,10 +104,15 @@ pub(super) enum Turn {
 }
 
 impl Lag {
+    /// Whether `owned` is the last proven version. The generation alone is only the leader's word.
     pub(super) fn has_version(&self, owned: &OwnedWorkload) -> bool {
-        self.versions.last().map(|it| it.0) == Some(owned.generation)
+        self.versions.last().is_some_and(|(generation, spec)| {
+            *generation == owned.generation
+                && (Arc::ptr_eq(spec, &owned.spec) || *spec == owned.spec)
+        })
     }
 
+    /// `owned` must be proven.
     pub(super) fn note_version(&mut self, owned: &OwnedWorkload, now: Instant) {
         if self.has_version(owned) {
             return;
@@ -124,9 +129,14 @@ impl Lag {
         first_seen(&mut self.ledger, None, now);
     }
 
-    /// The object equals `owned`, so a later edit back to an earlier version is a revert.
-    pub(super) fn catch_up(&mut self, owned: &OwnedWorkload, now: Instant) {
-        self.note_version(owned, now);
+    /// The object equals `owned`, so a later edit back to an earlier version is a revert. An unproven version is not remembered: it may be
+    /// a commit that is still to come, which would then look superseded.
+    pub(super) fn catch_up(&mut self, owned: &OwnedWorkload, is_proven: bool, now: Instant) {
+        if is_proven {
+            self.note_version(owned, now);
+        } else {
+            first_seen(&mut self.ledger, Some(owned.spec.digest()), now);
+        }
         self.versions.retain(|it| it.0 == owned.generation);
     }
 
@@ -176,7 +186,7 @@ mod tests {
     async fn an_edit_takes_over_from_an_idle_home_also_after_a_renewal() {
         let (mut lag, start) = (Lag::default(), Instant::now());
         let at = |minutes: u32| start + minutes * MINUTE;
-        lag.catch_up(&version(7, false), at(0));
+        lag.catch_up(&version(7, false), true, at(0));
         assert_eq!(lag.turn(2, false, at(10)), Turn::Wait(Some(10 * MINUTE)));
         lag.note_version(&version(8, false), at(15));
         assert_eq!(lag.turn(2, false, at(19)), Turn::Wait(Some(MINUTE)));
@@ -190,7 +200,7 @@ mod tests {
         let start = Instant::now();
         let at = |minutes: u32| start + minutes * MINUTE;
         let mut overtaken = Lag::default();
-        overtaken.catch_up(&version(7, false), at(0));
+        overtaken.catch_up(&version(7, false), true, at(0));
         overtaken.turn(2, false, at(30));
         overtaken.note_version(&version(8, true), at(31));
         // Also the state after a restart.
@@ -217,7 +227,27 @@ mod tests {
             lag.note_version(&version(generation, false), now);
         }
         assert_eq!(lag.earlier_versions().count(), REMEMBERED_VERSIONS - 1);
-        lag.catch_up(&version(99, false), now);
+        lag.catch_up(&version(99, false), true, now);
         assert_eq!(lag.earlier_versions().count(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_version_without_proof_supersedes_no_later_commit() {
+        let now = Instant::now();
+        let earlier = [true, false].map(|is_proven| {
+            let mut lag = Lag::default();
+            lag.catch_up(&version(7, true), is_proven, now);
+            lag.note_version(&version(8, false), now);
+            lag.earlier_versions().count()
+        });
+        assert_eq!(earlier, [1, 0]);
+    }
+
+    #[tokio::test]
+    async fn another_specification_with_a_proven_generation_needs_its_own_proof() {
+        let mut lag = Lag::default();
+        lag.note_version(&version(7, false), Instant::now());
+        assert!(lag.has_version(&version(7, false)));
+        assert!(!lag.has_version(&version(7, true)));
     }
 }

@@ -127,7 +127,8 @@ impl Observer<'_> {
         let is_writer = has_generation && owned.home == self.cluster.member;
         let is_marked = has_generation && gitops::is_recorded(object) && written.guarded;
         if decision == Decision::Settled || is_marked && !is_writer {
-            round.remember(|memory| memory.lag.catch_up(owned, Instant::now()));
+            let is_proven = self.is_proven_version(round, slice, owned).await;
+            round.remember(|memory| memory.lag.catch_up(owned, is_proven, Instant::now()));
             if !gitops::is_recorded(object) {
                 return record(round, object).await;
             }
@@ -144,21 +145,24 @@ impl Observer<'_> {
         if !editable::is_handed_over(object) {
             return round.hand_over(object).await.map(Break);
         }
-        if !self
-            .memories
-            .recall(round.at, round.object)
-            .lag
-            .has_version(owned)
-        {
-            // A forged version would make a new commit look superseded.
-            if !self.is_genuine(slice, round.key, owned).await
-                || !self.is_current(round, owned).await
-            {
-                return RETRY;
-            }
-            round.remember(|memory| memory.lag.note_version(owned, Instant::now()));
+        if !self.is_proven_version(round, slice, owned).await {
+            return RETRY;
         }
+        round.remember(|memory| memory.lag.note_version(owned, Instant::now()));
         self.compare(round, slice, applied, owned).await
+    }
+
+    /// Whether the owner signed `owned`, and most voters had it as the current version. A forged or replayed version would make a new
+    /// commit look superseded. The voters are not asked again about the version that is remembered.
+    async fn is_proven_version(
+        &self,
+        round: &Round<'_>,
+        slice: &Slice,
+        owned: &OwnedWorkload,
+    ) -> bool {
+        let lag = self.memories.recall(round.at, round.object).lag;
+        lag.has_version(owned)
+            || self.is_genuine(slice, round.key, owned).await && self.is_current(round, owned).await
     }
 
     /// Finds the object's version in the ledger, in its past, or in neither.
