@@ -1,4 +1,4 @@
-//! Mutual authentication by an HMAC challenge-response over the shared secret.
+//! Mutual authentication by an HMAC challenge-response over the shared secret, and the keys of the connection.
 
 use std::{
     fs::File,
@@ -14,7 +14,7 @@ use ring::{
     rand::{SecureRandom, SystemRandom},
 };
 
-use crate::{net::Until, problem::Cause};
+use crate::{cipher::Cipher, net::Until, problem::Cause};
 
 /// The protocol and its version.
 const GREETING: &[u8; 14] = b"hanse-mover/1\n";
@@ -27,8 +27,20 @@ const TOKEN_BYTES: usize = 32;
 /// The labels that keep a proof of one side from counting for the other side.
 const FOLLOWER: &[u8] = b"follower";
 const PRIMARY: &[u8] = b"primary";
+/// The labels of the keys. Unlike the proofs, the keys are never sent.
+const TO_PRIMARY: &[u8] = b"key to the primary";
+const TO_FOLLOWER: &[u8] = b"key to the follower";
+/// The start of the nonce of a mover that encrypts. An earlier release takes it for random bytes. Both proofs cover both nonces, so
+/// nobody in between can remove it.
+const ENCRYPTS: &[u8] = b"encrypts";
 
 type Token = [u8; TOKEN_BYTES];
+
+/// The ciphers of one side of a connection.
+pub(crate) struct Session {
+    pub sending: Cipher,
+    pub receiving: Cipher,
+}
 
 pub(crate) fn read_secret(path: &Path) -> Result<hmac::Key> {
     let mut secret = Vec::new();
@@ -40,8 +52,17 @@ pub(crate) fn read_secret(path: &Path) -> Result<hmac::Key> {
     Ok(hmac::Key::new(hmac::HMAC_SHA256, secret.trim_ascii()))
 }
 
-pub(crate) fn as_follower(mut stream: &TcpStream, secret: &hmac::Key) -> Result<()> {
-    let own: Token = random()?;
+/// Returns no session if the primary is of a release that does not encrypt.
+pub(crate) fn as_follower(stream: &TcpStream, secret: &hmac::Key) -> Result<Option<Session>> {
+    follow(stream, secret, nonce()?)
+}
+
+/// Returns no session if the follower is of a release that does not encrypt.
+pub(crate) fn as_primary(stream: &TcpStream, secret: &hmac::Key) -> Result<Option<Session>> {
+    lead(stream, secret, nonce()?)
+}
+
+fn follow(mut stream: &TcpStream, secret: &hmac::Key, own: Token) -> Result<Option<Session>> {
     let mut exchange = || -> io::Result<(Token, Token)> {
         let mut reader = begin(stream)?;
         stream.write_all(&[GREETING.as_slice(), &own].concat())?;
@@ -51,16 +72,17 @@ pub(crate) fn as_follower(mut stream: &TcpStream, secret: &hmac::Key) -> Result<
     };
     let (challenge, proof) = exchange().context(Cause::Unreachable)?;
     hmac::verify(secret, &transcript(PRIMARY, &own, &challenge), &proof)
-        .map_err(|_| anyhow!(Cause::WrongSecret))
+        .map_err(|_| anyhow!(Cause::WrongSecret))?;
+    session(secret, [TO_PRIMARY, TO_FOLLOWER], &own, &challenge)
 }
 
-pub(crate) fn as_primary(mut stream: &TcpStream, secret: &hmac::Key) -> Result<()> {
+fn lead(mut stream: &TcpStream, secret: &hmac::Key, own: Token) -> Result<Option<Session>> {
     let mut reader = begin(stream)?;
     ensure!(
         &read(&mut reader)? == GREETING,
         "the peer speaks another protocol"
     );
-    let (challenge, own): (Token, Token) = (read(&mut reader)?, random()?);
+    let challenge: Token = read(&mut reader)?;
     stream.write_all(&own)?;
     let proof: Token = read(&mut reader)?;
     if hmac::verify(secret, &transcript(FOLLOWER, &challenge, &own), &proof).is_err() {
@@ -68,7 +90,36 @@ pub(crate) fn as_primary(mut stream: &TcpStream, secret: &hmac::Key) -> Result<(
         stream.write_all(&Token::default())?;
         return Err(anyhow!("the follower has another secret"));
     }
-    Ok(stream.write_all(hmac::sign(secret, &transcript(PRIMARY, &challenge, &own)).as_ref())?)
+    stream.write_all(hmac::sign(secret, &transcript(PRIMARY, &challenge, &own)).as_ref())?;
+    session(secret, [TO_FOLLOWER, TO_PRIMARY], &challenge, &own)
+}
+
+fn nonce() -> Result<Token> {
+    let mut nonce: Token = random()?;
+    nonce[..ENCRYPTS.len()].copy_from_slice(ENCRYPTS);
+    Ok(nonce)
+}
+
+fn session(
+    secret: &hmac::Key,
+    [sending, receiving]: [&[u8]; 2],
+    follower_nonce: &Token,
+    primary_nonce: &Token,
+) -> Result<Option<Session>> {
+    if !follower_nonce.starts_with(ENCRYPTS) || !primary_nonce.starts_with(ENCRYPTS) {
+        tracing::warn!(
+            "this copy is not encrypted inside the clusters: upgrade the member of the other mover"
+        );
+        return Ok(None);
+    }
+    let cipher = |label: &[u8]| {
+        let key = hmac::sign(secret, &transcript(label, follower_nonce, primary_nonce));
+        Cipher::new(key.as_ref())
+    };
+    Ok(Some(Session {
+        sending: cipher(sending)?,
+        receiving: cipher(receiving)?,
+    }))
 }
 
 pub(crate) fn random<const N: usize>() -> Result<[u8; N]> {
@@ -93,4 +144,33 @@ fn read<const N: usize>(reader: &mut Until<'_>) -> io::Result<[u8; N]> {
 
 fn transcript(side: &[u8], follower_nonce: &Token, primary_nonce: &Token) -> Vec<u8> {
     [GREETING.as_slice(), side, follower_nonce, primary_nonce].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{net::TcpListener, thread};
+
+    use super::*;
+
+    /// Whether the follower and the primary encrypt after a handshake with these nonces.
+    fn encrypt(follower_nonce: Token, primary_nonce: Token) -> [bool; 2] {
+        let secret = hmac::Key::new(hmac::HMAC_SHA256, b"shared");
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let dialed = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (accepted, _) = listener.accept().unwrap();
+        thread::scope(|scope| {
+            let primary =
+                scope.spawn(|| lead(&accepted, &secret, primary_nonce).unwrap().is_some());
+            let follower = follow(&dialed, &secret, follower_nonce).unwrap();
+            [follower.is_some(), primary.join().unwrap()]
+        })
+    }
+
+    #[test]
+    fn movers_encrypt_unless_either_is_of_an_earlier_release() {
+        let (current, earlier): (Token, Token) = (nonce().unwrap(), random().unwrap());
+        assert_eq!(encrypt(current, nonce().unwrap()), [true; 2]);
+        assert_eq!(encrypt(current, earlier), [false; 2]);
+        assert_eq!(encrypt(earlier, current), [false; 2]);
+    }
 }

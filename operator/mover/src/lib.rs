@@ -1,7 +1,7 @@
 //! Copies volumes from a primary cluster to its followers.
 //!
-//! A follower dials the primary, and both prove that they know the secret. The primary then backs its volumes up into the
-//! follower's restic repository. The follower validates the complete copy and restores it into its own volumes.
+//! A follower dials the primary, and both prove that they know the secret, which also keys the connection. The primary then backs its
+//! volumes up into the follower's restic repository. The follower validates the complete copy and restores it into its own volumes.
 //!
 //! Each volume carries a marker with its position in the history of the data. A primary serves only the volumes that it left, and a
 //! follower overwrites only volumes whose position the copy continues.
@@ -18,6 +18,7 @@ mod apply;
 mod arguments;
 mod attributes;
 mod backend;
+mod cipher;
 mod content;
 mod disk;
 mod follower;

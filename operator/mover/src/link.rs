@@ -18,6 +18,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
 
+use crate::{
+    cipher::{Decrypting, Encrypting},
+    handshake::Session,
+};
+
 /// The largest header is a failure's reason of a few hundred characters.
 const MAX_HEADER_BYTES: usize = 16 << 10;
 /// A pack is 8 MiB and one blob. The largest blob is a directory, at about 60 compressed bytes for each of a million entries.
@@ -28,35 +33,47 @@ const SILENCE: Duration = Duration::from_secs(10);
 const KEEPALIVE: Duration = Duration::from_secs(2);
 
 type Frame = (Vec<u8>, Vec<u8>);
+type Reader = Box<dyn Read + Send>;
+type Writer = Box<dyn Write + Send>;
 
 /// A connection with a thread that reads frames and a thread that sends keepalives. Dropping it ends both.
 pub(crate) struct Link {
     stream: TcpStream,
-    writer: Arc<Mutex<BufWriter<TcpStream>>>,
+    writer: Arc<Mutex<BufWriter<Writer>>>,
     frames: Mutex<Receiver<Result<Frame>>>,
     broken: Arc<AtomicBool>,
     _stops_keepalives: Sender<()>,
 }
 
 impl Link {
-    pub(crate) fn new(stream: TcpStream) -> Result<Self> {
+    /// Without a session the frames are not encrypted.
+    pub(crate) fn new(stream: TcpStream, session: Option<Session>) -> Result<Self> {
         stream.set_read_timeout(Some(SILENCE))?;
         stream.set_write_timeout(Some(SILENCE))?;
+        let (incoming, outgoing) = (stream.try_clone()?, stream.try_clone()?);
+        let (mut reader, writer): (Reader, Writer) = match session {
+            Some(Session { sending, receiving }) => (
+                Box::new(Decrypting::new(incoming, receiving)),
+                Box::new(Encrypting::new(outgoing, sending)),
+            ),
+            None => (Box::new(incoming), Box::new(outgoing)),
+        };
         let (deliver, frames) = mpsc::sync_channel(0);
         let (stops_keepalives, stop) = mpsc::channel();
         let link = Self {
-            writer: Arc::new(Mutex::new(BufWriter::new(stream.try_clone()?))),
+            writer: Arc::new(Mutex::new(BufWriter::new(writer))),
             frames: Mutex::new(frames),
             broken: Arc::default(),
             _stops_keepalives: stops_keepalives,
             stream,
         };
-        let (reader, writer, broken) = (
+        let (socket, writer, broken) = (
             link.stream.try_clone()?,
             link.writer.clone(),
             link.broken.clone(),
         );
-        thread::Builder::new().spawn(move || read_frames(&reader, &deliver, &broken))?;
+        thread::Builder::new()
+            .spawn(move || read_frames(&mut reader, &socket, &deliver, &broken))?;
         thread::Builder::new().spawn(move || {
             while stop.recv_timeout(KEEPALIVE) == Err(RecvTimeoutError::Timeout)
                 && write_frame(&mut *writer.lock(), &[], &[]).is_ok()
@@ -114,9 +131,14 @@ fn write_frame(writer: &mut impl Write, header: &[u8], body: &[Bytes]) -> Result
     Ok(writer.flush()?)
 }
 
-fn read_frames(stream: &TcpStream, deliver: &SyncSender<Result<Frame>>, broken: &AtomicBool) {
+fn read_frames(
+    reader: &mut impl Read,
+    stream: &TcpStream,
+    deliver: &SyncSender<Result<Frame>>,
+    broken: &AtomicBool,
+) {
     loop {
-        match read_frame(stream) {
+        match read_frame(reader) {
             Ok((header, _)) if header.is_empty() => {}
             Ok(frame) => {
                 if deliver.send(Ok(frame)).is_err() {
@@ -133,7 +155,7 @@ fn read_frames(stream: &TcpStream, deliver: &SyncSender<Result<Frame>>, broken: 
     }
 }
 
-fn read_frame(mut stream: &TcpStream) -> Result<Frame> {
+fn read_frame(stream: &mut impl Read) -> Result<Frame> {
     let mut buffer = |limit: usize| -> Result<Vec<u8>> {
         let mut length = [0; size_of::<u32>()];
         stream.read_exact(&mut length)?;

@@ -83,8 +83,8 @@ fn serve(
     source: &Mutex<Source>,
     followers: &Slots,
 ) -> Result<()> {
-    handshake::as_primary(&stream, &handshake::read_secret(&paths.secret_file)?)?;
-    let link = Arc::new(Link::new(stream)?);
+    let session = handshake::as_primary(&stream, &handshake::read_secret(&paths.secret_file)?)?;
+    let link = Arc::new(Link::new(stream, session)?);
     let outcome = match followers.take() {
         Some(_slot) => problem::contain(|| back_up(&link, &paths.volumes, source)),
         None => Err(anyhow!("it serves {MAX_FOLLOWERS} followers already")),

@@ -8,6 +8,7 @@ mod hostile;
 mod identity;
 mod release;
 mod status;
+mod wire;
 
 use std::{
     collections::BTreeMap,

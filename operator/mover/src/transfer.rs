@@ -38,8 +38,8 @@ pub(crate) fn transfer(
     let stream = net::dial(source)
         .with_context(|| source.to_owned())
         .context(Cause::Unreachable)?;
-    handshake::as_follower(&stream, &secret)?;
-    let link = Link::new(stream).context(Cause::Interrupted)?;
+    let session = handshake::as_follower(&stream, &secret)?;
+    let link = Link::new(stream, session).context(Cause::Interrupted)?;
     let (dataset, offered) = match link.receive(OFFER_PATIENCE).context(Cause::Interrupted)?.0 {
         Call::Offer { dataset, position } => (dataset, position),
         Call::Failed { reason } => return Err(anyhow!(reason).context(Cause::PrimaryFailed)),
