@@ -24,7 +24,9 @@ pub const ANSWERED: &str = "Answered";
     status = "InspectionStatus",
     derive = "PartialEq",
     doc = "A request of `kubectl hanse pods`, `logs` or `events` to one host. The right to create it in a namespace is the right to \
-           read the logs of that namespace's workloads. The plugin deletes it, or else the operator after a minute.",
+           read the logs of that namespace's workloads. The plugin deletes it, or else the operator after a minute. In the operator's \
+           namespace and with the label `hanse.dev/question`, it is a question to the leader: only `spec.query` counts, and the response \
+           is plain JSON.",
     printcolumn(name = "Workload", type_ = "string", json_path = ".spec.workload"),
     printcolumn(name = "Member", type_ = "string", json_path = ".spec.member"),
     printcolumn(

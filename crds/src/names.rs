@@ -81,7 +81,8 @@ pub const REVOKE_ANNOTATION: &str = "hanse.dev/revoke";
 /// Finalizer on a workload: its objects are removed from every host before it goes.
 pub const PLACEMENTS_FINALIZER: &str = "hanse.dev/placements";
 
-/// Label on the `ConfigMap` through which the CLI asks the operator a question: one of the two values below.
+/// Label on the `ConfigMap` through which the CLI asks the operator a question: one of the two values below. On an `Inspection` in
+/// the operator's namespace, it says that `spec.query` is such a question.
 pub const QUESTION_LABEL: &str = "hanse.dev/question";
 /// [`QUESTION_LABEL`]: written by the CLI, waits for the operator.
 pub const QUESTION_ASKED: &str = "asked";

@@ -1,4 +1,4 @@
-//! What the CLI asks the operator of a cluster, as JSON in a `ConfigMap` ([`crate::names::QUESTION_LABEL`]).
+//! What the CLI asks the operator of a cluster, as JSON in a `ConfigMap` or an `Inspection` ([`crate::names::QUESTION_LABEL`]).
 
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +40,18 @@ pub enum Question {
         /// Objects to treat as applied: `FederatedWorkload`s, and new `Member`s with their `HostingPolicy`s.
         objects: Vec<serde_json::Value>,
     },
+}
+
+impl Question {
+    /// Whether an `Inspection` may carry it: the questions of the dashboard, which neither contain nor return a manifest.
+    #[must_use]
+    pub fn is_for_viewers(&self) -> bool {
+        match self {
+            Self::Explain { .. } | Self::History { .. } | Self::Outages {} => true,
+            Self::Simulate { objects, .. } => objects.is_empty(),
+            Self::Check {} | Self::Drain {} | Self::Diff { .. } => false,
+        }
+    }
 }
 
 /// A failure domain that is lost.

@@ -2,6 +2,8 @@
 
 #[path = "rights/isolation.rs"]
 mod isolation;
+#[path = "rights/viewer.rs"]
+mod viewer;
 
 use anyhow::{Result, ensure};
 use hanse_e2e::{
@@ -19,6 +21,7 @@ const POD: &str = "{apiVersion: v1, kind: Pod, metadata: {name: solo}, spec: {co
 async fn the_default_rights_run_usual_applications_and_name_the_value_for_others() -> Result<()> {
     let mut fleet = Fleet::federated("rights", [MemberPlan::new(HOME).owner("amber")]).await?;
     usual_shapes_become_ready(&fleet).await?;
+    viewer::a_viewer_asks_without_a_right_to_config_maps(&fleet).await?;
     a_foreign_secret_is_neither_shown_nor_adopted_without_consent(&fleet).await?;
     a_secret_that_replaces_an_adopted_one_needs_its_own_consent(&mut fleet).await?;
     no_token_is_issued_for_a_foreign_account(&fleet).await?;

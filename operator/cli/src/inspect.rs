@@ -18,12 +18,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{
     failure::{Asked, Failure},
-    federation,
+    federation::{self, INSPECTIONS},
     parsers::duration,
     question,
 };
-
-pub(crate) const INSPECTIONS: &str = "inspections.hanse.dev";
 
 /// The hosts that are asked at once.
 pub(crate) const HOSTS_AT_ONCE: usize = 16;

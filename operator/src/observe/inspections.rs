@@ -1,6 +1,7 @@
 //! Signs each `Inspection` as a request of this member's owner, sends it to its host, and writes the encrypted response into its status.
 //!
-//! The API server's RBAC has authorized the object, so it can name only workloads of its own namespace.
+//! The API server's RBAC has authorized the object, so it can name only workloads of its own namespace. An `Inspection` with the
+//! label of a question goes to [`questions`] instead.
 
 use std::time::Duration;
 
@@ -11,14 +12,18 @@ use hanse_core::{
     level::Level,
     slice::Slice,
 };
-use hanse_crds::{Condition, ConditionStatus, Inspection, InspectionStatus, inspection::ANSWERED};
+use hanse_crds::{
+    Condition, ConditionStatus, Inspection, InspectionStatus, inspection::ANSWERED, names,
+};
 use kube::{
     Api, ResourceExt as _,
     api::{DeleteParams, Patch, Preconditions},
 };
 use serde_json::json;
+use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
+use super::questions;
 use crate::{
     cluster::{
         CallError, Cluster,
@@ -37,10 +42,12 @@ const KEPT_FOR: Duration = Duration::from_mins(1);
 pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
     let (objects, agenda) = (Watched::<Inspection>::default(), Agenda::new());
     objects.tell(&agenda);
+    // The leader answers one question at a time, and the uplink queues only a few.
+    let asking = Mutex::new(());
     tokio::join!(
         objects.keep(Api::all(cluster.client.clone()), watching(), stop),
         agenda.work(INSPECTIONS_AT_ONCE, stop, async |key| {
-            round(cluster, uplink, &objects, key)
+            round(cluster, uplink, &objects, &asking, key)
                 .await
                 .unwrap_or_else(|error| {
                     tracing::warn!(%error, "cannot answer an Inspection, retrying");
@@ -54,6 +61,7 @@ async fn round(
     cluster: &Cluster,
     uplink: &Uplink,
     objects: &Watched<Inspection>,
+    asking: &Mutex<()>,
     key: ObjectKey,
 ) -> Result<Next, CallError> {
     let Some(Ok(object)) = objects.get(&key) else {
@@ -78,9 +86,17 @@ async fn round(
         optional(api.delete(&name, &DeleteParams::default().preconditions(same))).await?;
         return Ok(Next::Done);
     }
-    let answer = ask(cluster, uplink, &object).await;
+    let (answer, success) = if object.labels().contains_key(names::QUESTION_LABEL) {
+        let _turn = asking.lock().await;
+        (
+            Ok(questions::answer_viewer(cluster, uplink, &object).await),
+            "the operator answered",
+        )
+    } else {
+        (ask(cluster, uplink, &object).await, "the host answered")
+    };
     let (status, reason, message) = match &answer {
-        Ok(_) => (ConditionStatus::True, ANSWERED, "the host answered"),
+        Ok(_) => (ConditionStatus::True, ANSWERED, success),
         Err(Denial::Refused(message)) => (ConditionStatus::False, "Refused", message.as_str()),
         Err(Denial::HostDown(message)) => (ConditionStatus::False, "HostDown", message.as_str()),
         Err(Denial::Unavailable(message)) => {

@@ -2,7 +2,7 @@
 //!
 //! The CLI reaches the federation only through the API server: it creates a `ConfigMap` labelled `asked`. This module asks the
 //! leader, writes the answer into the same `ConfigMap`, and labels it `answered`. Nothing is changed by a question, and the leader
-//! answers about workloads of this member's owner only.
+//! answers about workloads of this member's owner only. A user who may not write `ConfigMap`s asks through an `Inspection`.
 
 use hanse_core::{
     command::Attributes,
@@ -14,7 +14,7 @@ use hanse_core::{
     statement::Statement,
     workload::WorkloadSpec,
 };
-use hanse_crds::{FederatedWorkload, HostingPolicy, Loss, Member, Question, names};
+use hanse_crds::{FederatedWorkload, HostingPolicy, Inspection, Loss, Member, Question, names};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, ResourceExt, api::Patch};
 use serde::de::DeserializeOwned;
@@ -39,7 +39,7 @@ use crate::{
     uplink::Uplink,
 };
 
-/// The largest answer, in bytes: with it the `ConfigMap` is below the 1 MiB that an API server takes.
+/// The largest answer, in bytes: with it the `ConfigMap` is below the 1 MiB that an API server takes. An `Inspection` takes as much.
 const MAX_ANSWER_BYTES: usize = 900 * 1024;
 
 /// Observes until `stop`.
@@ -210,6 +210,58 @@ async fn answer(
     }
 }
 
+/// The answer, as JSON, to the question in an `Inspection`.
+pub(super) async fn answer_viewer(
+    cluster: &Cluster,
+    uplink: &Uplink,
+    object: &Inspection,
+) -> String {
+    let answer = ask_for_viewer(cluster, uplink, object).await;
+    encoded(&answer.unwrap_or_else(|reason| Answer::Refused { reason }))
+}
+
+async fn ask_for_viewer(
+    cluster: &Cluster,
+    uplink: &Uplink,
+    object: &Inspection,
+) -> Result<Answer, String> {
+    // In any other namespace, the right to create an Inspection covers only the workloads of that namespace.
+    if object.metadata.namespace.as_deref() != Some(cluster.namespace.as_str()) {
+        return Err(format!(
+            "it answers questions only in its own namespace: use --operator-namespace {}",
+            cluster.namespace
+        ));
+    }
+    let slice = uplink.slice().borrow().clone();
+    let slice = slice.ok_or("this member reaches no leader: see `kubectl hanse status`")?;
+    let question = read_for_viewer(&object.spec.query, &cluster.member, &slice)?;
+    uplink
+        .ask(question)
+        .await
+        .map_err(|error| error.to_string())
+}
+
+/// A viewer's question has no manifest, so it needs neither definitions nor sealing.
+fn read_for_viewer(
+    text: &str,
+    member: &MemberName,
+    slice: &Slice,
+) -> Result<inquiry::Question, String> {
+    let refusal =
+        || "an Inspection cannot carry this question: ask it through a ConfigMap".to_owned();
+    if serde_json::from_str::<Question>(text).is_ok_and(|question| !question.is_for_viewers()) {
+        return Err(refusal());
+    }
+    let known = Known {
+        slice,
+        definitions: &Definitions::default(),
+    };
+    match read(text, member, &known)? {
+        Unsealed::ForLeader(question) => Ok(question),
+        Unsealed::ForHosts(..) => Err(refusal()),
+    }
+}
+
 /// The question in the ledger's types.
 fn read(text: &str, member: &MemberName, known: &Known<'_>) -> Result<Unsealed, String> {
     let question =
@@ -333,20 +385,26 @@ fn parsed<T: DeserializeOwned>(object: &Value) -> Result<T, String> {
     })
 }
 
+/// The answer as JSON, or a refusal if that is too large.
+fn encoded(answer: &Answer) -> String {
+    let mut text = serde_json::to_string(answer).unwrap_or_default();
+    if text.len() > MAX_ANSWER_BYTES {
+        let reason = format!(
+            "the response has {} bytes, and at most {MAX_ANSWER_BYTES} fit into an object: narrow the query",
+            text.len()
+        );
+        text = serde_json::to_string(&Answer::Refused { reason }).unwrap_or_default();
+    }
+    text
+}
+
 async fn write(
     cluster: &Cluster,
     maps: &Watched<ConfigMap>,
     map: &ConfigMap,
     answer: &Answer,
 ) -> Result<(), CallError> {
-    let mut text = serde_json::to_string(answer).unwrap_or_default();
-    if text.len() > MAX_ANSWER_BYTES {
-        let reason = format!(
-            "the response has {} bytes, and at most {MAX_ANSWER_BYTES} fit into a ConfigMap: narrow the query",
-            text.len()
-        );
-        text = serde_json::to_string(&Answer::Refused { reason }).unwrap_or_default();
-    }
+    let text = encoded(answer);
     let patch = json!({
         "metadata": {"uid": map.metadata.uid, "labels": {names::QUESTION_LABEL: names::QUESTION_ANSWERED}},
         "data": {names::ANSWER_KEY: text},
@@ -439,5 +497,20 @@ mod tests {
             broken.starts_with("cannot parse the query: unknown variant `sing`"),
             "{broken}"
         );
+    }
+
+    #[test]
+    fn a_viewer_asks_only_the_questions_of_the_dashboard() {
+        let (member, slice) = ("acme-1".parse().unwrap(), slice("acme", "acme-1", 20));
+        let added = json!({"apiVersion": "hanse.dev/v1alpha1", "kind": "Member", "metadata": {"name": "beta-1"}, "spec": {}});
+        let questions = [
+            json!({"outages": {}}),
+            json!({"simulate": {"lose": [], "objects": []}}),
+            json!({"simulate": {"lose": [], "objects": [added]}}),
+            json!({"drain": {}}),
+        ];
+        let is_read = questions
+            .map(|question| read_for_viewer(&question.to_string(), &member, &slice).is_ok());
+        assert_eq!(is_read, [true, true, false, false]);
     }
 }
