@@ -32,6 +32,10 @@ pub const SURVIVABLE: &str = "Survivable";
 pub const PROTECTED: &str = "Protected";
 /// Member: this object matches the member's description in the ledger.
 pub const SYNCED: &str = "Synced";
+/// Reason of [`SYNCED`] on a `Member`: the ledger rejected its `spec`.
+pub const DESCRIPTION_REJECTED: &str = "DescriptionRejected";
+/// Reason of [`SYNCED`] on a `Member`: the ledger rejected its revocation.
+pub const REVOCATION_REJECTED: &str = "RevocationRejected";
 /// Hosting policy: the grants are recorded in the ledger.
 pub const PUBLISHED: &str = "Published";
 /// Hosting policy: no grant leaves a limit open.

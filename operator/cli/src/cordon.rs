@@ -4,7 +4,10 @@
 use std::time::Duration;
 
 use clap::Args;
-use hanse_crds::{Condition, ConditionStatus, Member, Scheduling, condition::SYNCED};
+use hanse_crds::{
+    Condition, ConditionStatus, Member, Scheduling,
+    condition::{DESCRIPTION_REJECTED, SYNCED},
+};
 use kube::{
     Api, Client, ResourceExt,
     api::{Patch, PatchParams},
@@ -87,18 +90,26 @@ pub(crate) async fn set(
     agreement(&api, &patched, limit).await
 }
 
-/// Waits until the federation has the description in `patched`, or a later one.
+/// Waits until the federation has the description in `patched`, or a later description, or rejects it.
 async fn agreement(api: &Api<Member>, patched: &Member, limit: Duration) -> Result<(), Failure> {
     let name = patched.name_any();
     let mut objection = None;
     let agreed = |member: Option<Member>| {
         let synced = synced(member.as_ref()?, patched.metadata.generation)?;
+        if synced.reason == DESCRIPTION_REJECTED {
+            return Some(Err(Failure::Rejected {
+                reason: clean(&synced.message),
+                hint: format!(
+                    "The change stays in the Member, and takes effect when you correct its spec: kubectl edit members.hanse.dev {name}"
+                ),
+            }));
+        }
         objection = (synced.status == ConditionStatus::False).then(|| clean(&synced.message));
-        (synced.status == ConditionStatus::True).then_some(())
+        (synced.status == ConditionStatus::True).then_some(Ok(()))
     };
     let watching = federation::watch(api, &name, Asked::of("watch", MEMBERS), agreed);
     match timeout(limit, watching).await {
-        Ok(watched) => watched,
+        Ok(watched) => watched?,
         Err(_) => {
             let reported = objection.map(|words| format!("The operator reports: {words}\n"));
             Err(Failure::TimedOut {

@@ -294,4 +294,21 @@ mod tests {
         );
         assert_eq!(api.bodies(), [""; 0]);
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rejected_description_ends_the_wait() {
+        let mut rejected = member(Scheduling::Drained);
+        let synced = &mut rejected.status.as_mut().unwrap().conditions[0];
+        synced.status = hanse_crds::ConditionStatus::False;
+        synced.reason = hanse_crds::condition::DESCRIPTION_REJECTED.into();
+        synced.message = "too long".into();
+        let failure = drain(&api(&rejected, Vec::new()), false)
+            .await
+            .0
+            .unwrap_err();
+        assert_eq!(
+            (failure.exit_code(), failure.chain().as_str()),
+            (1, "too long")
+        );
+    }
 }

@@ -95,6 +95,8 @@ pub(crate) enum Failure {
     OtherMember { member: String },
     #[error("the operator refused: {reason}")]
     Refused { reason: String },
+    #[error("{reason}")]
+    Rejected { reason: String, hint: String },
     #[error("{why}")]
     Unverified { why: String },
     #[error("failed to read the confirmation")]
@@ -257,6 +259,7 @@ impl Failure {
             | Self::OtherMember { .. }
             | Self::Refused { .. }
             | Self::Unverified { .. }
+            | Self::Rejected { .. }
             | Self::Confirm { .. }
             | Self::Data { .. }
             | Self::Declined
@@ -303,7 +306,7 @@ impl Failure {
                     .into()
             }
             Self::Listen { .. } => "Choose another port with --port, or omit it for a free port.".into(),
-            Self::TimedOut { hint, .. } => hint.clone(),
+            Self::TimedOut { hint, .. } | Self::Rejected { hint, .. } => hint.clone(),
             Self::Failing
             | Self::ChecksFailed { .. }
             | Self::HasQuorum

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 use hanse_crds::{
-    Condition, ConditionStatus, Lease, Member,
-    condition::SYNCED,
+    Lease, Member,
+    condition::{REVOCATION_REJECTED, SYNCED},
     names::{REVOKE_ANNOTATION, TRUE},
 };
 use kube::{
@@ -61,7 +61,10 @@ pub(crate) async fn run(
     let warning = data::primaries_in(&client, std::slice::from_ref(&revoke.member)).await;
     data::confirm_with(&warning, &question(member, &members), revoke.yes, streams)?;
     let api: Api<Member> = Api::all(client);
-    request(&api, &revoke.member).await?;
+    if rejection(member).is_some() {
+        clear_rejection(&api, revoke).await?;
+    }
+    request(&api, &revoke.member, Some(TRUE)).await?;
     agreement(&api, namespace, revoke).await?;
     streams.answer_line(&format!("member {} is revoked", revoke.member))
 }
@@ -98,8 +101,9 @@ fn question(member: &Member, members: &[Member]) -> String {
     )
 }
 
-async fn request(api: &Api<Member>, name: &str) -> Result<(), Failure> {
-    let patch = Patch::Merge(json!({"metadata": {"annotations": {REVOKE_ANNOTATION: TRUE}}}));
+/// Sets the annotation, or withdraws the request.
+async fn request(api: &Api<Member>, name: &str, value: Option<&str>) -> Result<(), Failure> {
+    let patch = Patch::Merge(json!({"metadata": {"annotations": {REVOKE_ANNOTATION: value}}}));
     let parameters = PatchParams::default();
     let patched = api.patch_metadata(name, &parameters, &patch);
     federation::answer(Asked::of("patch", MEMBERS), patched)
@@ -107,30 +111,50 @@ async fn request(api: &Api<Member>, name: &str) -> Result<(), Failure> {
         .map(drop)
 }
 
-/// Waits until the member's lease says that it is revoked.
-async fn agreement(api: &Api<Member>, namespace: &str, revoke: &Revoke) -> Result<(), Failure> {
-    let mut reported = None;
-    let agreed = |member: Option<Member>| {
-        reported = member.as_ref().and_then(objection);
-        // No operator deletes a row. If somebody else does, the request is gone with it, and there is nothing to wait for.
-        (member.is_none() || is_revoked(member.as_ref())).then_some(())
-    };
-    let watching = federation::watch(api, &revoke.member, Asked::of("watch", MEMBERS), agreed);
-    match timeout(revoke.timeout, watching).await {
-        Ok(watched) => watched,
-        Err(_) => Err(unresolved(namespace, revoke, reported)),
-    }
+/// Withdraws a request that was rejected earlier, so that its rejection is not taken for the answer to the next request.
+async fn clear_rejection(api: &Api<Member>, revoke: &Revoke) -> Result<(), Failure> {
+    request(api, &revoke.member, None).await?;
+    let cleared =
+        |member: Option<Member>| member.as_ref().and_then(rejection).is_none().then_some(());
+    let watching = federation::watch(api, &revoke.member, Asked::of("watch", MEMBERS), cleared);
+    timeout(revoke.timeout, watching)
+        .await
+        .map_err(|_| Failure::TimedOut {
+            what: "the operator did not answer".into(),
+            after: revoke.timeout,
+            hint: "No revocation is requested now. Does the operator run? kubectl hanse check"
+                .into(),
+        })?
 }
 
-fn unresolved(namespace: &str, revoke: &Revoke, reported: Option<String>) -> Failure {
-    let reported = reported
-        .map(|reported| format!("The operator reports: {reported}\n"))
-        .unwrap_or_default();
+/// Waits until the member's lease says that it is revoked, or the ledger rejects that.
+async fn agreement(api: &Api<Member>, namespace: &str, revoke: &Revoke) -> Result<(), Failure> {
+    let decided = |member: Option<Member>| {
+        // No operator deletes a row. If somebody else does, the request is gone with it, and there is nothing to wait for.
+        if member.is_none() || is_revoked(member.as_ref()) {
+            return Some(Ok(()));
+        }
+        member.as_ref().and_then(rejection).map(Err)
+    };
+    let watching = federation::watch(api, &revoke.member, Asked::of("watch", MEMBERS), decided);
+    let watched = timeout(revoke.timeout, watching).await;
+    let Err(reason) = watched.map_err(|_| unresolved(namespace, revoke))?? else {
+        return Ok(());
+    };
+    // The operator would repeat the request, and revoke the member whenever the ledger comes to allow it.
+    request(api, &revoke.member, None).await?;
+    Err(Failure::Rejected {
+        reason,
+        hint: "The request is withdrawn. Run the command in a cluster of the member's owner, or vote with `kubectl hanse expel`.".into(),
+    })
+}
+
+fn unresolved(namespace: &str, revoke: &Revoke) -> Failure {
     Failure::TimedOut {
         what: format!("the federation did not revoke member {}", revoke.member),
         after: revoke.timeout,
         hint: format!(
-            "{reported}The request stays and is carried out as soon as that is possible. A member can be revoked by a member of\n\
+            "The request stays and is carried out as soon as that is possible. A member can be revoked by a member of\n\
              the same owner and by the one that invited it, while there is a quorum: kubectl hanse status\n\
              The reason is in the log of the operator's StatefulSet. If that is not in namespace '{namespace}', name its\n\
              namespace with --namespace.\n  \
@@ -139,15 +163,11 @@ fn unresolved(namespace: &str, revoke: &Revoke, reported: Option<String>) -> Fai
     }
 }
 
-/// Why the operator refuses, if it does.
-fn objection(member: &Member) -> Option<String> {
-    let conditions: &[Condition] = &member.status.as_ref()?.conditions;
-    let objects = |condition: &&Condition| {
-        condition.type_ == SYNCED && condition.status == ConditionStatus::False
-    };
+/// Why the ledger rejected the member's revocation, if it did.
+fn rejection(member: &Member) -> Option<String> {
+    let mut conditions = member.status.as_ref()?.conditions.iter();
     conditions
-        .iter()
-        .find(objects)
+        .find(|condition| condition.type_ == SYNCED && condition.reason == REVOCATION_REJECTED)
         .map(|condition| clean(&condition.message))
 }
 
@@ -155,7 +175,7 @@ fn objection(member: &Member) -> Option<String> {
 mod tests {
     use serde_json::Value;
 
-    use hanse_crds::names::MIRRORED_LABEL;
+    use hanse_crds::{Condition, names::MIRRORED_LABEL};
 
     use super::*;
     use crate::testing::{self, FakeApi, Reply, captured};
@@ -260,14 +280,45 @@ mod tests {
         assert_eq!(api.asked(), ["GET /apis/hanse.dev/v1alpha1/members"]);
     }
 
+    fn rejected() -> Member {
+        let mut member = member(Lease::Held);
+        let now = k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(testing::now());
+        let rejection = Condition::new(SYNCED, false, REVOCATION_REJECTED, "not permitted", now);
+        member.status.as_mut().unwrap().conditions = vec![rejection];
+        member
+    }
+
+    /// The values that the annotation was given, in their order.
+    fn requests(api: &FakeApi) -> Value {
+        let value = |body: String| {
+            let patch: Value = serde_json::from_str(&body).unwrap();
+            patch["metadata"]["annotations"][REVOKE_ANNOTATION].clone()
+        };
+        api.bodies().into_iter().map(value).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rejection_ends_the_wait_and_the_request() {
+        let api = api(member(Lease::Held), rejected());
+        let failure = run_against(&api, &revoke()).await.0.unwrap_err();
+        assert_eq!(
+            (failure.exit_code(), failure.chain().as_str()),
+            (1, "not permitted")
+        );
+        assert_eq!(requests(&api), json!(["true", null]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_earlier_rejection_is_cleared_before_the_request() {
+        let api = api(rejected(), member(Lease::Revoked));
+        run_against(&api, &revoke()).await.0.unwrap();
+        assert_eq!(requests(&api), json!([null, "true"]));
+    }
+
     #[tokio::test(start_paused = true)]
     async fn when_the_federation_does_not_agree_it_says_why_as_far_as_it_knows() {
-        let mut refused = member(Lease::Held);
-        let now = k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(testing::now());
-        let words = "revoking may be asked only by a member of owner 'beta' or by its sponsor";
-        let objection = Condition::new(SYNCED, false, "RevocationRejected", words, now);
-        refused.status.as_mut().unwrap().conditions = vec![objection];
-        let (result, ..) = run_against(&api(member(Lease::Held), refused), &revoke()).await;
+        let api = api(member(Lease::Held), member(Lease::Held));
+        let (result, ..) = run_against(&api, &revoke()).await;
         let failure = result.unwrap_err();
         insta::assert_snapshot!(format!(
             "{} | {}\n{}",

@@ -166,7 +166,7 @@ impl Own<'_> {
                 *last = Some((attributes, u64::MAX));
                 Some(Problem {
                     generation,
-                    reason: "DescriptionRejected",
+                    reason: hanse_crds::condition::DESCRIPTION_REJECTED,
                     message: format!("the ledger rejected this description: {rejection}"),
                 })
             }

@@ -6,7 +6,7 @@ use hanse_core::{
     slice::Slice,
     state::{Lease, Outcome},
 };
-use hanse_crds::{Member, names};
+use hanse_crds::{Member, condition::REVOCATION_REJECTED, names};
 use kube::ResourceExt;
 use tokio_util::sync::CancellationToken;
 
@@ -80,7 +80,7 @@ async fn round(
             tracing::warn!(%member, %rejection, "the ledger rejected the revocation");
             let problem = Problem {
                 generation: object.metadata.generation,
-                reason: "RevocationRejected",
+                reason: REVOCATION_REJECTED,
                 message: format!("the ledger rejected the revocation of this member: {rejection}"),
             };
             problems.set(&member, Some(problem));

@@ -7,7 +7,7 @@ use hanse_core::{
 };
 use hanse_crds::{
     Condition, Lease, MemberRole, MemberSpec, MemberStatus,
-    condition::{READY, SYNCED, set_condition},
+    condition::{DESCRIPTION_REJECTED, READY, SYNCED, set_condition},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -93,7 +93,11 @@ fn given(text: &str) -> Option<String> {
 /// Whether the row equals the ledger's description, or else what the ledger rejected.
 fn synced(question: &Question<'_>, now: &Time) -> Condition {
     let same = attributes_of(question.spec) == question.row.attributes;
-    let (holds, reason, message) = match (question.problem, same) {
+    // The rejection of an earlier description says nothing about an edit since then.
+    let problem = question.problem.filter(|problem| {
+        problem.reason != DESCRIPTION_REJECTED || problem.generation >= question.generation
+    });
+    let (holds, reason, message) = match (problem, same) {
         (Some(problem), _) => (false, problem.reason, &*problem.message),
         (None, true) => (true, "InLedger", "the spec matches the ledger"),
         (None, false) => (
@@ -198,6 +202,20 @@ mod tests {
                 "False Replicating: the ledger does not have this description yet",
                 "False DescriptionRejected: too long"
             ]
+        );
+    }
+
+    #[test]
+    fn the_rejection_of_an_earlier_description_is_not_shown() {
+        let problem = Problem {
+            generation: Some(3),
+            reason: DESCRIPTION_REJECTED,
+            message: "too long".into(),
+        };
+        let status = status_of(&MemberSpec::default(), Some(&problem));
+        assert_eq!(
+            condition_of(&status, SYNCED),
+            "True InLedger: the spec matches the ledger"
         );
     }
 }
