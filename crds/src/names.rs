@@ -115,7 +115,8 @@ pub const INVITATION_ERROR_KEY: &str = "error";
 /// Label of a user on a Secret or `ConfigMap`: its value [`TRUE`] lets the workloads of its namespace refer to it.
 pub const SHAREABLE_LABEL: &str = "hanse.dev/shareable";
 
-/// Annotation on the `Federation`: asks the operator to replace the key that it names.
+/// Annotation on the `Federation`: asks the operator to replace the key that it names. If the ledger rejects the new key, the
+/// operator replaces the value by [`VOTE_REJECTED`] and the reason.
 pub const ROTATE_KEY_ANNOTATION: &str = "hanse.dev/rotate-key";
 
 /// Annotation on a workload with `spec.data`: a decision of `kubectl hanse promote`, `accept-loss` or `resync`, in JSON. The operator
@@ -129,6 +130,9 @@ pub const VOTE_INFIX: &str = ".hanse.dev/";
 pub const VOTE_WITHDRAWN: &str = "false";
 /// The beginning of the value with which the operator answers a vote that the ledger rejected.
 pub const VOTE_REJECTED: &str = "rejected: ";
+/// Before the name of a vote's annotation: `rejected.expel.hanse.dev/OWNER` has the reason for which the leader rejects a vote to expel.
+/// That vote stands, because the leader may be of that owner.
+pub const VOTE_OBJECTION_PREFIX: &str = "rejected.";
 
 /// Whether a Service has [`STAND_IN_LABEL`] and is not a workload's own object.
 #[must_use]

@@ -5,7 +5,9 @@ use std::time::Duration;
 use clap::Args;
 use hanse_crds::{
     Federation, FederationStatus, Member, OwnerRequest,
-    names::{FEDERATION_NAME, TRUE, VOTE_INFIX, VOTE_REJECTED, VOTE_WITHDRAWN},
+    names::{
+        FEDERATION_NAME, TRUE, VOTE_INFIX, VOTE_OBJECTION_PREFIX, VOTE_REJECTED, VOTE_WITHDRAWN,
+    },
 };
 use kube::{Api, Client, ResourceExt};
 use tokio::time::timeout;
@@ -204,6 +206,11 @@ impl<'a> Ballot<'a> {
     /// Casts the vote, and returns the line that says its outcome.
     async fn cast(&self, value: &str, done: &str) -> Result<String, Failure> {
         let name = format!("{}{VOTE_INFIX}{}", self.action, self.vote.owner);
+        let objection = format!("{VOTE_OBJECTION_PREFIX}{name}");
+        if self.action == "expel" {
+            // The rejection of an earlier vote is no answer to this vote.
+            federation::annotate(&self.client, &objection, None).await?;
+        }
         federation::annotate(
             &self.client,
             &name,
@@ -219,7 +226,11 @@ impl<'a> Ballot<'a> {
             &api,
             FEDERATION_NAME,
             Asked::of("watch", FEDERATIONS),
-            |it| self.outcome(&it?, &name, done),
+            |federation| {
+                let federation = federation?;
+                let outcome = self.outcome(&federation, &name, done).map(Ok);
+                outcome.or_else(|| self.objection(&federation, &objection).map(Err))
+            },
         );
         let Ok(outcome) = timeout(self.vote.timeout, watching).await else {
             return Err(Failure::TimedOut {
@@ -228,11 +239,20 @@ impl<'a> Ballot<'a> {
                 hint: "The vote stands until it is counted, or taken back with --withdraw. Is there a quorum? kubectl hanse status\nA leader that holds up its own expulsion is deposed once a majority has voted.".into(),
             });
         };
-        let outcome = outcome?;
+        let outcome = outcome??;
         if outcome.is_err() {
             federation::annotate(&self.client, &name, None).await?;
         }
         outcome.map_err(|reason| Failure::Refused { reason })
+    }
+
+    /// The leader's rejection of a vote that still stands.
+    fn objection(&self, federation: &Federation, annotation: &str) -> Option<Failure> {
+        let why = federation.annotations().get(annotation);
+        why.filter(|_| !self.vote.withdraw).map(|why| Failure::Rejected {
+            reason: format!("the leader rejected the vote: {}", clean(why)),
+            hint: "The vote stands, because a leader may reject its own expulsion: it is deposed once a majority has voted.\nTake the vote back with --withdraw.".into(),
+        })
     }
 
     /// `None` until the vote is counted. The operator removes the annotation only after the status shows the vote.
@@ -287,4 +307,53 @@ pub(crate) fn describe(
         "{} of {needed} votes ({names}) for: kubectl hanse {action} {owner}{sponsor}",
         supporters.len()
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use hanse_crds::Quorum;
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::{self, FakeApi, Reply};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rejected_vote_to_expel_ends_the_wait_and_stands() {
+        let mut federation = testing::federation(Quorum::Lost, &["acme-1"]);
+        federation.annotations_mut().extend([
+            ("expel.hanse.dev/beta".to_owned(), TRUE.to_owned()),
+            (
+                "rejected.expel.hanse.dev/beta".to_owned(),
+                "too many".to_owned(),
+            ),
+        ]);
+        let api = FakeApi::new(move |method, _| {
+            Reply::Json(if method == "GET" {
+                json!({"metadata": {"resourceVersion": "1"}, "items": [federation]})
+            } else {
+                json!({"apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadata", "metadata": {}})
+            })
+        });
+        let vote = Vote {
+            owner: "beta".into(),
+            withdraw: false,
+            timeout: Duration::from_secs(30),
+        };
+        let ballot = Ballot {
+            client: api.client(),
+            action: "expel",
+            vote: &vote,
+            own: "acme".into(),
+            before: FederationStatus::default(),
+        };
+        let failure = ballot.cast(TRUE, "is expelled").await.unwrap_err();
+        assert_eq!(failure.chain(), "the leader rejected the vote: too many");
+        assert_eq!(
+            api.bodies(),
+            [
+                r#"{"metadata":{"annotations":{"rejected.expel.hanse.dev/beta":null}}}"#,
+                r#"{"metadata":{"annotations":{"expel.hanse.dev/beta":"true"}}}"#,
+            ]
+        );
+    }
 }

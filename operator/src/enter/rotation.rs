@@ -12,6 +12,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use anyhow::{Context as _, bail};
 use hanse_core::{
     command::Command,
+    health,
     id::PrivateKey,
     keyring::rotation_message,
     state::{NextKey, Outcome},
@@ -45,6 +46,8 @@ pub(crate) struct KeyStore {
     directory: PathBuf,
     /// The Secret that the operators of this member share, with its name.
     secret: Option<(Api<Secret>, String)>,
+    /// For the answer to a request in the `Federation`.
+    federations: Option<Api<Federation>>,
     credentials: Arc<Credentials>,
     entropy: Entropy,
     /// The keys after the first, as on the volume.
@@ -68,6 +71,7 @@ impl KeyStore {
             secret: shared.map(|(client, shared)| {
                 (Api::namespaced(client, &settings.namespace), shared.name)
             }),
+            federations: environment.kubernetes.clone().map(Api::all),
             credentials,
             entropy: environment.entropy.clone(),
             rotated: rotated.into(),
@@ -160,7 +164,7 @@ impl KeyStore {
         retired: Option<String>,
         publishes: bool,
     ) -> anyhow::Result<()> {
-        if retired.is_some_and(|it| it == self.credentials.public().to_string()) {
+        if retired == Some(self.credentials.public().to_string()) {
             self.sync(true).await?;
         }
         let (current, ring) = (uplink.key(), self.credentials.ring());
@@ -187,7 +191,20 @@ impl KeyStore {
             None => return Ok(()),
         };
         if let Outcome::Rejected { rejection } = uplink.propose(command).await? {
+            if retired == Some(current.public().to_string()) {
+                self.report_rejection(&rejection.to_string()).await?;
+            }
             bail!(rejection);
+        }
+        Ok(())
+    }
+
+    /// Replaces the request by the reason for its rejection. The new key is stored already, so it is still proposed again.
+    async fn report_rejection(&self, why: &str) -> anyhow::Result<()> {
+        if let Some(api) = &self.federations {
+            let value = format!("{}{}", names::VOTE_REJECTED, health::bounded(why));
+            let patch = json!({"metadata": {"annotations": {names::ROTATE_KEY_ANNOTATION: value}}});
+            bounded(api.patch(names::FEDERATION_NAME, &merging(), &Patch::Merge(patch))).await?;
         }
         Ok(())
     }

@@ -2,7 +2,8 @@
 //! `Federation`.
 //!
 //! An annotation is removed when the ledger has the vote, and replaced by the reason if the ledger rejects it. A vote to expel stays
-//! until most voters confirm the expulsion, and goes to each voter directly too: the leader may be of that owner.
+//! until most voters confirm the expulsion, and goes to each voter directly too: the leader may be of that owner. So its rejection
+//! goes into a second annotation.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use hanse_core::{
     command::Command,
     governance::{Action, Motion},
     health::bounded,
-    id::{OwnerName, ParseIdError},
+    id::ParseIdError,
     state::Outcome,
     statement::Statement,
 };
@@ -54,7 +55,7 @@ pub(super) async fn run(
                 };
                 is_open = true;
                 let outcome = match request {
-                    Ok(command) => vote(uplink, &cluster.owner, command).await,
+                    Ok(command) => vote(cluster, uplink, name, command).await,
                     Err(error) => Some(Err(error.to_string())),
                 };
                 if let Some(outcome) = outcome {
@@ -98,7 +99,12 @@ fn parse(name: &str, value: &str) -> Option<Result<Command, ParseIdError>> {
 }
 
 /// Casts a vote, and returns the index of its entry. `None` while the request has to stay.
-async fn vote(uplink: &Uplink, own: &OwnerName, command: Command) -> Option<Result<u64, String>> {
+async fn vote(
+    cluster: &Cluster,
+    uplink: &Uplink,
+    name: &str,
+    command: Command,
+) -> Option<Result<u64, String>> {
     let expulsion = match &command {
         Command::Support { motion } if motion.action == Action::Expel && uplink.is_strict() => {
             motion.clone()
@@ -109,7 +115,7 @@ async fn vote(uplink: &Uplink, own: &OwnerName, command: Command) -> Option<Resu
     let is_counted = slice
         .iter()
         .flat_map(|it| &it.federation.motions)
-        .any(|it| it.motion == expulsion && it.supporters.contains(own));
+        .any(|it| it.motion == expulsion && it.supporters.contains(&cluster.owner));
     let counting = async {
         if is_counted {
             None
@@ -127,10 +133,25 @@ async fn vote(uplink: &Uplink, own: &OwnerName, command: Command) -> Option<Resu
         // The rejection may come from that owner's leader, so it ends no petition.
         Err(why) if !is_done => {
             tracing::warn!(motion = %expulsion, why, "the leader rejects this owner's vote; it stands until it is withdrawn");
+            note_objection(cluster, name, &why).await;
             sleep(5 * PETITION_EVERY).await;
             None
         }
         rejected => Some(rejected),
+    }
+}
+
+fn objection_to(vote: &str) -> String {
+    format!("{}{vote}", names::VOTE_OBJECTION_PREFIX)
+}
+
+/// Tells the plugin why the leader rejects the vote in the annotation `name`. After a failure, the next rejection writes it.
+async fn note_objection(cluster: &Cluster, name: &str, why: &str) {
+    let api: Api<Federation> = Api::all(cluster.client.clone());
+    let objection = objection_to(name);
+    let patch = Patch::Merge(json!({"metadata": {"annotations": {objection: bounded(why)}}}));
+    if let Err(error) = optional(api.patch(names::FEDERATION_NAME, &merging(), &patch)).await {
+        tracing::debug!(%error, "cannot note the rejection of a vote");
     }
 }
 
@@ -188,8 +209,9 @@ async fn answer(
     let value = outcome
         .err()
         .map(|why| format!("{}{}", names::VOTE_REJECTED, bounded(&why)));
+    let objection = objection_to(name);
     let patch = Patch::Merge(
-        json!({"metadata": {"resourceVersion": object.resource_version(), "annotations": {name: value}}}),
+        json!({"metadata": {"resourceVersion": object.resource_version(), "annotations": {name: value, objection: null}}}),
     );
     // After a failure the vote is cast again, which changes nothing.
     if let Ok(Some(answered)) =
