@@ -54,7 +54,8 @@ impl Drill {
             ensure!(as_of(copy_in(&status, member)?)? > began, "{status}");
             Ok(())
         })
-        .await
+        .await?;
+        Ok(())
     }
 
     async fn promote(&self, member: &str) -> Result<()> {
@@ -67,7 +68,7 @@ impl Drill {
         Ok(())
     }
 
-    async fn hand_over(&mut self, member: &str, followers: &[&str]) -> Result<()> {
+    pub(super) async fn hand_over(&mut self, member: &str, followers: &[&str]) -> Result<()> {
         self.promote(member).await?;
         self.await_copies(member, followers, "Current").await?;
         self.judge("handover", &MEMBERS, None).await
