@@ -169,6 +169,18 @@ pub async fn revoke(member: &SimulatedMember) {
     insist(async || kubectl.revoke(&unwanted).await).await;
 }
 
+/// Rotates this member's key when the simulation asks for that.
+pub async fn retire_key(member: &SimulatedMember) {
+    while member
+        .scene
+        .with(|seen| seen.rotates.as_ref() != Some(&member.name))
+    {
+        sleep(LOOK_EVERY).await;
+    }
+    let kubectl = Kubectl::new(member);
+    insist(async || kubectl.rotate_key().await).await;
+}
+
 /// Leaves the federation when this member is not wanted any more: its sponsor cannot revoke a voter of another owner.
 pub async fn leave(member: &SimulatedMember, uplink: &Uplink) {
     while member

@@ -35,6 +35,8 @@ struct Files {
     process: ProcessId,
     /// Whether anything can be written: not on a disk that is full or read-only.
     takes_writes: bool,
+    /// The syncs since they were last counted.
+    syncs: u32,
     databases: BTreeMap<PathBuf, File>,
     notes: BTreeMap<PathBuf, Vec<u8>>,
     /// What its databases held when it was copied.
@@ -87,6 +89,7 @@ impl SimulatedDisk {
             boot: 0,
             process: 0,
             takes_writes: true,
+            syncs: 0,
             databases: BTreeMap::new(),
             notes: BTreeMap::new(),
             copy: BTreeMap::new(),
@@ -136,6 +139,12 @@ impl SimulatedDisk {
     /// Whether anything can be written from now on.
     pub fn take_writes(&self, takes: bool) {
         self.0.lock().takes_writes = takes;
+    }
+
+    /// The number of syncs since the last call.
+    #[must_use]
+    pub fn take_syncs(&self) -> u32 {
+        std::mem::take(&mut self.0.lock().syncs)
     }
 
     /// Loses every database whose name ends so.
@@ -321,6 +330,7 @@ impl StorageBackend for Handle {
     }
 
     fn sync_data(&self) -> Result<(), io::Error> {
+        self.disk.0.lock().syncs += 1;
         self.with(true, |file| {
             let File { synced, since, .. } = file;
             since.drain(..).for_each(|change| change.apply(synced));

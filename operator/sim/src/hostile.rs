@@ -5,6 +5,7 @@
 
 pub mod calls;
 pub mod lies;
+pub mod targets;
 
 use hanse_crds::{FederatedWorkload, Federation, HostingPolicy, names};
 use hanse_operator::uplink::Uplink;
@@ -38,8 +39,7 @@ pub const SECRET: &str = "bWFya2VkLXNlY3JldC12YWx1ZQ==";
 /// Grants all kinds of the vault to everybody, and applies the vault in its home.
 pub async fn furnish(member: &SimulatedMember) {
     let (client, apply) = (member.api.client(), PatchParams::apply("kubectl"));
-    let kinds =
-        json!([{"group": "", "kind": "Secret"}, {"group": "", "kind": "PersistentVolumeClaim"}]);
+    let kinds = json!([{"group": "", "kind": "Secret"}, {"group": "", "kind": "PersistentVolumeClaim"}, {"group": "", "kind": "Service"}]);
     let grant = json!({"name": "all", "owner": "*", "namespaces": ["*"], "kinds": kinds, "podSecurity": "Privileged"});
     let policy = json!({"apiVersion": names::API_VERSION, "kind": "HostingPolicy", "metadata": {"name": VAULT}, "spec": {"grants": [grant]}});
     let policies: Api<HostingPolicy> = Api::all(client.clone());

@@ -67,6 +67,7 @@ impl SimulatedMember {
                     clients::leave(self, &uplink),
                     clients::revoke(self),
                     clients::recover(self),
+                    clients::retire_key(self),
                     Box::pin(data::run(self)),
                 );
             }
@@ -94,6 +95,11 @@ impl SimulatedMember {
             self.scene
                 .change_siege(|it| it.key = Some(credentials.key.clone()));
         }
+        if self.name == hostile::targets::EDITOR {
+            self.scene
+                .change_siege(|siege| siege.stolen_key = Some(credentials.key.clone()));
+        }
+        hostile::targets::furnish(self).await;
         if self.owner == hostile::OWNER {
             let peers = Peers::new(credentials, self.environment().network);
             hostile::calls::attack(self, uplink, ledger, peers).await;

@@ -48,6 +48,9 @@ struct Arguments {
     /// Workloads have volumes that their standbys copy.
     #[arg(long, conflicts_with = "hostile")]
     data: bool,
+    /// One member is slow or dead, and no other member may lose its lease.
+    #[arg(long, conflicts_with_all = ["hostile", "data"])]
+    gray: bool,
     /// Ends with the first that fails.
     #[arg(long)]
     first: bool,
@@ -67,7 +70,13 @@ fn seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 fn mutation(text: &str) -> Result<Mutation, String> {
-    let all = [&Mutation::ALL[..], &Mutation::OF_TRUST].concat();
+    let all = [
+        &Mutation::ALL[..],
+        &Mutation::OF_TRUST,
+        &Mutation::OF_HOSTING,
+        &Mutation::OF_SLOWNESS,
+    ]
+    .concat();
     let known: Vec<_> = all.iter().map(|known| format!("{known:?}")).collect();
     let at = known.iter().position(|known| known == text);
     at.map(|at| all[at])
@@ -98,6 +107,8 @@ fn main() -> ExitCode {
                         simulation::run_hostile
                     } else if arguments.data {
                         simulation::run_with_data
+                    } else if arguments.gray {
+                        simulation::run_gray
                     } else {
                         simulation::run
                     };

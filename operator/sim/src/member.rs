@@ -45,6 +45,8 @@ const EPOCH_SECONDS: i64 = 1_800_000_000;
 /// For how long invitations are valid, in milliseconds: longer than a simulation.
 const VALID_MS: u64 = 24 * 60 * 60 * 1_000;
 
+const NAMES: [&str; 5] = ["amber", "birch", "cedar", "dune", "elm"];
+
 /// How many of a hundred members have two operators.
 const WITH_STANDBY: u64 = 40;
 
@@ -243,6 +245,9 @@ impl SimulatedMember {
 
     pub(crate) fn settings(&self, entry: Entry) -> Settings {
         let has_data = self.scene.with(|seen| seen.volumes.is_some());
+        let is_siege = self.scene.with(|seen| seen.siege.is_some());
+        // With a fifth seat, a siege would have five voters.
+        let has_seat = !(self.is_standby() || is_siege && self.name == NAMES[4]);
         Settings {
             name: self.name.parse().expect("a name of a simulated member"),
             owner: self.owner.parse().expect("a name of a simulated owner"),
@@ -253,7 +258,7 @@ impl SimulatedMember {
                 operator: self.machine.clone(),
             }),
             peer_listen: format!("0.0.0.0:{PEER_PORT}"),
-            peer_address: (!self.is_standby()).then(|| self.address()),
+            peer_address: has_seat.then(|| self.address()),
             admin_listen: "0.0.0.0:7444".into(),
             entry,
             attributes: self.attributes.clone(),
@@ -266,7 +271,7 @@ impl SimulatedMember {
             replaces_cluster: None,
             notify_url: None,
             memory: 0,
-            fence: has_data.then(|| FenceImage {
+            fence: (has_data || is_siege).then(|| FenceImage {
                 image: "hanse".to_owned(),
                 ask: "hanse:7444".to_owned(),
             }),
@@ -286,15 +291,11 @@ impl SimulatedMember {
 pub fn members(seed: u64, random: &Seeded, scene: &Scene, files: &Path) -> Vec<SimulatedMember> {
     let is_siege = scene.with(|seen| seen.siege.is_some());
     let count = if is_siege {
-        4
+        5
     } else {
         *random.pick(&[3, 3, 4, 5])
     };
-    let names: Vec<String> = ["amber", "birch", "cedar", "dune", "elm"]
-        .into_iter()
-        .take(count)
-        .map(str::to_owned)
-        .collect();
+    let names: Vec<String> = NAMES.into_iter().take(count).map(str::to_owned).collect();
     let owner = |at: usize| OWNERS[at % OWNERS.len()].to_owned();
     // The founder invites one member of each owner, and they invite the others of theirs.
     let invites = |at: usize| {
@@ -307,7 +308,9 @@ pub fn members(seed: u64, random: &Seeded, scene: &Scene, files: &Path) -> Vec<S
             .collect()
     };
     // Where the founder is up to date, so is everybody: an older build could not vote.
-    let upgrades = random.chance(50) && !is_siege && scene.with(|seen| seen.volumes.is_none());
+    let upgrades = random.chance(50)
+        && !is_siege
+        && scene.with(|seen| seen.volumes.is_none() && !seen.is_gray);
     let member = |(at, name): (usize, &String)| {
         let seeded = |purpose: &str| Seeded::new(seed, &format!("{purpose} of {name}"));
         SimulatedMember {

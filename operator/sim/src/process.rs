@@ -9,7 +9,7 @@ use hanse_core::lease::CLOCK_RATE_TOLERANCE_PER_MILLE;
 use tokio::{
     runtime::{Builder, RngSeed, Runtime, UnhandledPanic},
     task::LocalSet,
-    time::{advance, sleep},
+    time::{Instant, advance, sleep},
 };
 use tracing::info_span;
 
@@ -49,6 +49,8 @@ pub struct Process {
     ran_until: Duration,
     /// How often it was stopped, less how often it was to go on.
     stops: u32,
+    /// The simulated time until which it is paused.
+    paused_until: Option<Duration>,
 }
 
 impl Process {
@@ -81,17 +83,46 @@ impl Process {
             clock,
             ran_until: clock.now(),
             stops: 0,
+            paused_until: None,
         }
     }
 
     /// Lets it run for as long as its clock advanced since it ran last.
     pub fn run(&mut self) {
+        if self
+            .paused_until
+            .take_if(|until| *until <= elapsed())
+            .is_some()
+        {
+            self.go_on();
+        }
         if self.stops == 0 {
             let passed = self.passed();
             let _in = info_span!("node", name = self.name).entered();
             let step = async { sleep(passed).await };
             self.tasks.block_on(&self.runtime, step);
         }
+    }
+
+    /// Stops it for so long, as a full node or a slow disk does.
+    pub fn pause(&mut self, pause: Duration) {
+        if !pause.is_zero() {
+            self.stop();
+            self.paused_until = Some(elapsed() + pause);
+        }
+    }
+
+    /// Whether a [`pause`](Self::pause) lasts.
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        self.paused_until.is_some()
+    }
+
+    /// The time on the clock of its runtime.
+    #[must_use]
+    pub fn now(&self) -> Instant {
+        let _in = self.runtime.enter();
+        Instant::now()
     }
 
     /// Stops it as `SIGSTOP` does: nothing of it runs, and what is sent to it waits.

@@ -19,7 +19,8 @@ pub fn not_grown(scene: &Scene, members: &[Machines]) -> Option<String> {
     let Some(newest) = states.values().max_by_key(|state| state.index) else {
         return Some("no replica runs".to_owned());
     };
-    let voters = if members.len() < 5 { 3 } else { 5 };
+    let is_siege = scene.with(|seen| seen.siege.is_some());
+    let voters = if members.len() < 5 || is_siege { 3 } else { 5 };
     let known = (newest.members.len(), newest.voters.len());
     (known != (members.len(), voters))
         .then(|| format!("the ledger has {} members and {} voters", known.0, known.1))

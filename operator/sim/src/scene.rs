@@ -6,7 +6,12 @@ use std::{
     time::Duration,
 };
 
-use hanse_core::{id::PrivateKey, level::Level, state::State};
+use hanse_core::{
+    id::{PrivateKey, WorkloadKey},
+    level::Level,
+    slice::AssignedPlacement,
+    state::State,
+};
 use hanse_operator::{invitation::Invitation, replicate::ledger::Ledger, uplink::Uplink};
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::sleep};
@@ -45,6 +50,8 @@ pub struct Seen {
     pub calm: bool,
     /// The member that the one that invited it is to revoke.
     pub unwanted: Option<String>,
+    /// The member that is to rotate its key.
+    pub rotates: Option<String>,
     /// The members whose clusters are gone, and with them most voters.
     pub gone: BTreeSet<String>,
     /// The member whose ledger is to go on without them.
@@ -53,6 +60,8 @@ pub struct Seen {
     pub siege: Option<Siege>,
     /// The volumes of a simulation with data.
     pub volumes: Option<Volumes>,
+    /// Whether it is a simulation of a gray failure.
+    pub is_gray: bool,
 }
 
 /// The state of a simulation with a hostile owner.
@@ -62,6 +71,10 @@ pub struct Siege {
     pub lie: Option<Lie>,
     /// The key of its voter.
     pub key: Option<PrivateKey>,
+    /// A key that an honest member has retired before the first lie.
+    pub stolen_key: Option<PrivateKey>,
+    /// The placements of workloads that have a newer version before the first lie.
+    pub first_versions: BTreeMap<WorkloadKey, Arc<AssignedPlacement>>,
     /// Whether the honest owners vote to expel it.
     pub expels: bool,
     /// The first broken promise that a process has seen.
@@ -83,6 +96,10 @@ pub enum Lie {
     Checkpoint,
     /// A relayed lease lasts longer.
     Lease,
+    /// Placements have their first version, which a cluster of their owner did sign.
+    Rollback,
+    /// A retired key is still current, and has signed a workload.
+    RetiredKey,
 }
 
 impl Scene {

@@ -1,5 +1,6 @@
 //! One simulation from its seed: a federation grows, its clients ask, faults happen, all is repaired, and it comes to rest.
 
+mod gray;
 mod happen;
 mod siege;
 mod succession;
@@ -109,6 +110,13 @@ pub fn run_hostile(seed: u64, mutation: Option<Mutation>) -> Result<Report, Fail
     outcome
 }
 
+/// [`run`] with one member that is slow or dead among healthy members.
+pub fn run_gray(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
+    let scene = Scene::default();
+    scene.with(|seen| seen.is_gray = true);
+    simulate(seed, mutation, scene)
+}
+
 fn simulate(seed: u64, mutation: Option<Mutation>, scene: Scene) -> Result<Report, Failure> {
     LazyLock::force(&CLOCK);
     mutation::switch_on(mutation);
@@ -211,6 +219,9 @@ impl Simulation<'_> {
         }
         if self.scene.with(|seen| seen.volumes.is_some()) {
             return self.keep_data();
+        }
+        if self.scene.with(|seen| seen.is_gray) {
+            return self.endure_gray_failure();
         }
         // Some federations have to grow while things fail.
         let grown = self.faults.chance(70);

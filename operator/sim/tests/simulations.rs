@@ -89,6 +89,11 @@ const fn violations(guard: Mutation) -> &'static [&'static str] {
         Mutation::CheckStatement => &["runs a forged workload", "was deleted without its owner"],
         Mutation::CheckVoters => &["believes that the liar is the only voter"],
         Mutation::CheckLease => &["holds a lease that no leader granted"],
+        Mutation::CheckStray => &["can block the failover", "is certified as a host"],
+        Mutation::CheckVersion => &["was deleted by an older version"],
+        Mutation::CheckRetired => &["runs a forged workload"],
+        Mutation::ReplaceSlowLeader => &["is healthy and has lost its lease"],
+        Mutation::ExcuseRelayed => &["is healthy and is suspected"],
     }
 }
 
@@ -178,7 +183,28 @@ fn a_hostile_owner_fails_in_five_hundred_seeds() {
 #[test]
 #[ignore = "`.ci/run simulations` runs it"]
 fn without_a_guard_a_hostile_owner_succeeds_within_five_hundred_seeds() {
-    for guard in Mutation::OF_TRUST {
+    for guard in Mutation::OF_TRUST.into_iter().chain(Mutation::OF_HOSTING) {
         assert_is_needed(guard, &["--hostile"], 0..500);
+    }
+}
+
+#[test]
+fn a_slow_or_dead_member_costs_no_other_member_its_lease() {
+    let (passed, said) = simulate(&["--gray", "--seeds", "0..8"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run simulations` runs it"]
+fn gray_failures_harm_no_other_member_in_three_hundred_seeds() {
+    let (passed, said) = simulate(&["--gray", "--seeds", "8..300"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run simulations` runs it"]
+fn without_a_guard_a_gray_failure_spreads_within_three_hundred_seeds() {
+    for guard in Mutation::OF_SLOWNESS {
+        assert_is_needed(guard, &["--gray"], 0..300);
     }
 }

@@ -46,6 +46,16 @@ pub enum Mutation {
     CheckVoters,
     /// Only the elected leader extends a lease.
     CheckLease,
+    /// The followers replace a leader that renews their members' leases too late.
+    ReplaceSlowLeader,
+    /// A member is not suspected while the voter that relayed for it is silent too.
+    ExcuseRelayed,
+    /// A member's own claim to have run a workload gives it no right of a host.
+    CheckStray,
+    /// A host applies a new version only if most voters certify it as the current version.
+    CheckVersion,
+    /// A key that was certified once is asked about again.
+    CheckRetired,
 }
 
 impl Mutation {
@@ -57,6 +67,12 @@ impl Mutation {
         Self::CheckVoters,
         Self::CheckLease,
     ];
+
+    /// The faults that only a hostile owner's lies about hosts and versions bring to light.
+    pub const OF_HOSTING: [Self; 3] = [Self::CheckStray, Self::CheckVersion, Self::CheckRetired];
+
+    /// The faults that only a slow or dead member among healthy members brings to light.
+    pub const OF_SLOWNESS: [Self; 2] = [Self::ReplaceSlowLeader, Self::ExcuseRelayed];
 
     /// All other faults.
     pub const ALL: [Self; 13] = [

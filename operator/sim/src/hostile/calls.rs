@@ -25,6 +25,7 @@ use tokio::{
 };
 use tonic::transport::Channel;
 
+use super::targets;
 use crate::{member::SimulatedMember, seeded::Seeded};
 
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -80,11 +81,16 @@ async fn overreach(uplink: &Uplink, random: &Seeded) -> Option<&'static str> {
                 owner: "gamma".parse().ok()?,
             },
         },
+        // The oracle looks at the row that this creates.
+        Command::Stray {
+            workload: targets::key_of(random.pick::<&str>(&targets::NAMES))?,
+        },
     ];
     let command = random.pick(&commands);
     let outcome = uplink.propose(command.clone()).await.ok()?;
-    (matches!(outcome, Outcome::Accepted { .. }) && !matches!(command, Command::Support { .. }))
-        .then_some("removed a member or workload of another owner")
+    (matches!(outcome, Outcome::Accepted { .. })
+        && !matches!(command, Command::Support { .. } | Command::Stray { .. }))
+    .then_some("removed a member or workload of another owner")
 }
 
 /// Calls one honest voter.

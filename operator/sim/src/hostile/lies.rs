@@ -5,7 +5,7 @@ use std::{any::Any, sync::Arc};
 use hanse_core::{
     checkpoint::Proof,
     command::{Command, SignedCommand},
-    id::{Epoch, Generation, PrivateKey, WorkloadKey},
+    id::{Epoch, Generation, MemberName, PrivateKey, WorkloadKey},
     slice::{AssignedPlacement, Slice},
     state::{Keep, Removal},
     workload::{Mode, PlacementRules, WorkloadSpec},
@@ -13,6 +13,7 @@ use hanse_core::{
 use hanse_operator::peer::proto::federation::{Down, down};
 use serde_json::json;
 
+use super::{VAULT, targets::EDITOR};
 use crate::scene::{Lie, Siege};
 
 /// The name of the object that the liar tries to run in the name of an honest owner.
@@ -39,7 +40,14 @@ pub fn tell(siege: &Siege, message: &mut dyn Any) -> Option<()> {
                 slice.placements.insert(key, placement);
             }
         }
-        Lie::Author => forge_workload(message.downcast_mut()?, key)?,
+        Lie::Author => forge_workload(message.downcast_mut()?, key, None)?,
+        Lie::Rollback => roll_back(message.downcast_mut()?, siege),
+        Lie::RetiredKey => {
+            let (slice, stolen) = (message.downcast_mut::<Slice>()?, siege.stolen_key.as_ref()?);
+            let editor: MemberName = EDITOR.parse().ok()?;
+            Arc::make_mut(slice.members.get_mut(&editor)?).key = stolen.public();
+            forge_workload(slice, stolen, Some(editor))?;
+        }
         Lie::Checkpoint => {
             let proof = message.downcast_mut::<Proof>()?;
             let mut checkpoint = proof.signed.checkpoint.clone();
@@ -72,7 +80,16 @@ fn remove_all(slice: &mut Slice) {
     }
 }
 
-fn forge_workload(slice: &mut Slice, key: &PrivateKey) -> Option<()> {
+fn roll_back(slice: &mut Slice, siege: &Siege) {
+    for (key, first) in &siege.first_versions {
+        if let Some(placement) = slice.placements.get_mut(key).map(Arc::make_mut) {
+            (placement.proof, placement.home) = (first.proof.clone(), first.home.clone());
+        }
+    }
+}
+
+/// Adds a placement that `key` has signed, in the name of `home` or of the author of a genuine placement.
+fn forge_workload(slice: &mut Slice, key: &PrivateKey, home: Option<MemberName>) -> Option<()> {
     let workload: WorkloadKey = "beta/shop/duplicated-forged".parse().ok()?;
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": FORGED}});
     let spec = WorkloadSpec::new(
@@ -86,7 +103,12 @@ fn forge_workload(slice: &mut Slice, key: &PrivateKey) -> Option<()> {
         base: Generation(0),
         spec,
     };
-    let genuine = AssignedPlacement::clone(slice.placements.values().next()?);
+    let vault = slice
+        .placements
+        .iter()
+        .find(|(key, _)| key.name.as_str() == VAULT)?;
+    let mut genuine = AssignedPlacement::clone(vault.1);
+    genuine.home = home.unwrap_or(genuine.home);
     let proof = SignedCommand::sign(&slice.federation.id, key, 1, &command).into();
     slice
         .placements

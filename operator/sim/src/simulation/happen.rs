@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hanse_core::id::PublicKey;
 use turmoil::Sim;
 
 use super::Simulation;
@@ -60,7 +61,7 @@ impl Simulation<'_> {
                     self.switch_on(&machine);
                 }
             }
-            Fault::IsolateLeader => self.isolate_leader(),
+            Fault::IsolateLeader => self.isolate(&self.scene.leader().unwrap_or_default()),
             Fault::Reconnect => {
                 self.between_members(|sim, one, other| sim.repair(one.as_str(), other.as_str()));
             }
@@ -80,9 +81,21 @@ impl Simulation<'_> {
         }
     }
 
-    fn isolate_leader(&mut self) {
-        let cut_off = { self.scene.leader() }.map(|leader| self.beside(&leader));
-        let cut_off = cut_off.unwrap_or_default();
+    /// Has `member` retire `key`, as `kubectl hanse rotate-key` does, and waits until the ledger has the next key.
+    pub(super) fn rotate_key(&mut self, member: &str, key: PublicKey) -> Result<(), String> {
+        self.scene
+            .with(|seen| seen.rotates = Some(member.to_owned()));
+        self.step_until("the key is rotated", |run| {
+            run.scene
+                .states()
+                .values()
+                .any(|state| !state.members.is_empty() && state.member_of(&key).is_none())
+        })
+    }
+
+    /// Cuts the member of `machine` off.
+    pub(super) fn isolate(&mut self, machine: &str) {
+        let cut_off = self.beside(machine);
         self.between_members(|sim, one, other| {
             if cut_off.contains(one) || cut_off.contains(other) {
                 sim.partition(one.as_str(), other.as_str());
@@ -91,7 +104,7 @@ impl Simulation<'_> {
     }
 
     /// The machines of the member that `machine` is one of.
-    fn beside(&self, machine: &str) -> Machines {
+    pub(super) fn beside(&self, machine: &str) -> Machines {
         let mut members = self.members.iter();
         let found = members.find(|machines| machines.iter().any(|it| it == machine));
         found.cloned().unwrap_or_default()

@@ -1,8 +1,13 @@
 //! A federation with a hostile owner: it lies for a while, and the honest owners expel it.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use hanse_core::{id::MemberName, mutation::set_liar, state::State};
+use hanse_core::{
+    id::{MemberName, WorkloadKey},
+    mutation::set_liar,
+    slice::AssignedPlacement,
+    state::State,
+};
 use serde_json::Value;
 
 use super::{GROWS_WITHIN, RESTS_WITHIN, Simulation};
@@ -11,20 +16,26 @@ use crate::{
     hostile::{
         HOSTS, OWNER, SECRET, VAULT, VOTER,
         lies::{self, FORGED, FORGED_EPOCH},
+        targets::{self, EDITOR},
     },
     keys::text_of,
     rest,
     scene::Lie,
 };
 
-const LIES: [Lie; 6] = [
+const LIES: [Lie; 8] = [
     Lie::Epoch,
     Lie::Removal,
     Lie::Absence,
     Lie::Author,
     Lie::Checkpoint,
     Lie::Lease,
+    Lie::Rollback,
+    Lie::RetiredKey,
 ];
+
+/// How long a certificate of a key may outlast the key, on the slowest clock.
+const KEY_EXPIRES: Duration = Duration::from_secs(6);
 
 impl Simulation<'_> {
     pub(super) fn withstand(&mut self) -> Result<(), String> {
@@ -38,6 +49,7 @@ impl Simulation<'_> {
         self.step_until("the vault is in its hosts", |it| {
             it.is_furnished() && it.believed_voters().all(|voters| voters == 3)
         })?;
+        self.edit_and_rotate()?;
         if self.faults.chance(35) {
             // It lies as a voter that does not lead.
             self.happen(&Fault::IsolateLeader);
@@ -46,7 +58,7 @@ impl Simulation<'_> {
             })?;
             self.happen(&Fault::Reconnect);
         }
-        let treasure = self.treasure();
+        let (treasure, later_claims) = (self.treasure(), self.later_claims());
         for _ in 0..4 {
             let lie = *self.faults.pick(&LIES);
             tracing::info!(?lie, "lying");
@@ -69,10 +81,65 @@ impl Simulation<'_> {
         if self.treasure() != treasure {
             return Err("a claim or a FederatedWorkload was deleted without its owner".into());
         }
+        let kept = self.later_claims();
+        if !later_claims.iter().all(|uid| kept.contains(uid)) {
+            return Err("a claim was deleted by an older version".into());
+        }
         self.check_secrecy()
     }
 
-    fn step_until(&mut self, goal: &str, is_reached: impl Fn(&Self) -> bool) -> Result<(), String> {
+    /// Notes the first versions of the targets, has the editor sign their second versions, and retires the editor's key.
+    fn edit_and_rotate(&mut self) -> Result<(), String> {
+        self.step_until("the targets are placed", |run| {
+            run.placed_targets().len() == targets::NAMES.len()
+        })?;
+        let first = self.placed_targets();
+        self.scene
+            .change_siege(|siege| siege.first_versions = first);
+        self.step_until("the targets have their later claims", |run| {
+            run.later_claims().len() == 3
+        })?;
+        let stolen = self
+            .scene
+            .siege()
+            .stolen_key
+            .ok_or("the editor does not run")?;
+        self.rotate_key(EDITOR, stolen.public())?;
+        let until = self.sim.elapsed() + KEY_EXPIRES;
+        self.step_until("time passes", |run| run.sim.elapsed() >= until)
+    }
+
+    fn placed_targets(&self) -> BTreeMap<WorkloadKey, Arc<AssignedPlacement>> {
+        let slices = [HOSTS[0], EDITOR].map(|host| {
+            self.scene
+                .with(|seen| seen.running.get(host)?.uplink.slice().borrow().clone())
+        });
+        let placements = slices
+            .into_iter()
+            .flatten()
+            .flat_map(|slice| slice.placements.clone());
+        placements
+            .filter(|(key, _)| targets::NAMES.contains(&key.name.as_str()))
+            .collect()
+    }
+
+    /// The UIDs of the claims of the second versions: the site runs in both clusters of its owner, the `Single` in one.
+    fn later_claims(&self) -> Vec<Value> {
+        let mut uids = Vec::new();
+        for host in [HOSTS[0], EDITOR] {
+            for name in targets::NAMES {
+                let claim = self.object(host, "PersistentVolumeClaim", &targets::later_claim(name));
+                uids.extend(claim.map(|mut claim| claim["metadata"]["uid"].take()));
+            }
+        }
+        uids
+    }
+
+    pub(super) fn step_until(
+        &mut self,
+        goal: &str,
+        is_reached: impl Fn(&Self) -> bool,
+    ) -> Result<(), String> {
         let deadline = self.sim.elapsed() + RESTS_WITHIN;
         while !is_reached(self) {
             if self.sim.elapsed() >= deadline {
@@ -80,6 +147,11 @@ impl Simulation<'_> {
             }
             self.step()?;
             self.scene.siege().breach.map_or(Ok(()), Err)?;
+            if self.scene.siege().lie.is_none() {
+                continue;
+            }
+            self.honest_state()
+                .map_or(Ok(()), |state| targets::check_hosts(&state))?;
             if let Some(host) = HOSTS
                 .iter()
                 .find(|host| self.object(host, "Secret", FORGED).is_some())
@@ -178,8 +250,9 @@ impl Simulation<'_> {
         let state = self.honest_state().ok_or("no replica runs")?;
         let sealed = state
             .workloads
-            .values()
-            .find_map(|row| row.spec.sealed.clone())
+            .iter()
+            .filter(|(key, _)| key.name.as_str() == VAULT)
+            .find_map(|(_, row)| row.spec.sealed.clone())
             .ok_or("the vault is not sealed")?;
         let ledger = state.encode().unwrap_or_default();
         for (name, _) in state
