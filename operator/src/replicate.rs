@@ -9,7 +9,8 @@
 //!   the leader hears.
 //! - [`propose`]: how a command gets its outcome, and what holds when no answer arrives.
 //! - [`membership`]: carries out what [`hanse_core::quorum`] decides about who votes.
-//! - [`elections`]: when this voter stands for election.
+//! - [`elections`]: when this voter stands for election. [`deposition`]: when it replaces a leader that it still hears. [`challenges`]: when
+//!   a leader heeds a higher term.
 //! - [`witness`]: this voter's keys, mandate and roster. [`facts`], [`certify`]: facts that voters sign, and how a leader collects their
 //!   signatures. [`shunned`]: voters that are no longer heard. [`erasure`]: wipes Secret values that older entries held in clear.
 //! - [`engine`], [`runtime`]: the consensus engine's types, named once, and the runtime of its tasks.
@@ -28,9 +29,11 @@
 mod acknowledged;
 pub mod backup;
 mod certify;
+mod challenges;
 pub mod checkpoints;
 pub mod compaction;
 pub mod comparison;
+mod deposition;
 mod elections;
 pub mod encoding;
 pub mod engine;

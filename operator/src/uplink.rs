@@ -8,6 +8,7 @@
 //!
 //! - [`handle`]: the handle that the rest of the operator uses ([`Uplink`]).
 //! - [`task`]: the one task that keeps a stream open.
+//! - [`route`]: which voter is asked next.
 //! - [`attach`]: how a stream is opened, and why one ends. [`refusals`]: why none could be opened for a while.
 //! - [`commands`]: the member's commands: numbered, signed, one in flight.
 //! - [`questions`]: what it asks, which changes nothing. [`trials`]: what it is asked to try, which changes nothing either.
@@ -35,6 +36,7 @@ mod proofs;
 mod questions;
 mod refusals;
 mod remember;
+mod route;
 mod seats;
 mod standing;
 mod task;

@@ -62,8 +62,13 @@ impl Elections {
     }
 
     /// Stands for election whenever it is this voter's turn. `seated`: whether it had a vote when it started; another one waits until its
-    /// seat is committed. Ends when there is no engine any more.
-    pub(super) async fn keep(self, mut seated: bool, engine: impl Fn() -> Option<Raft>) {
+    /// seat is committed. A leader that `defends` its office against a challenger stands again at once. Ends when there is no engine any more.
+    pub(super) async fn keep(
+        self,
+        mut seated: bool,
+        defends: impl Fn() -> bool,
+        engine: impl Fn() -> Option<Raft>,
+    ) {
         let Some(mut metrics) = engine().map(|raft| raft.server_metrics()) else {
             return;
         };
@@ -74,6 +79,10 @@ impl Elections {
                     return;
                 }
                 self.begin();
+                if let Some(raft) = engine().filter(|_| defends()) {
+                    // An engine that has stopped ends this loop in its next turn.
+                    let _ = raft.trigger().elect(true).await;
+                }
                 continue;
             };
             let due = self.silence.lock().stands_at(place);

@@ -9,6 +9,7 @@ use std::{
 use hanse_core::{
     certificate::Voters,
     checkpoint::{Ancestry, SignedCheckpoint, Tree},
+    election::{ACKNOWLEDGES_FOR, Renewals},
     id::{Digest, FederationId, NodeId, PrivateKey, PublicKey},
     level::Level,
     state::State,
@@ -28,6 +29,7 @@ pub use super::ledger_error::LedgerError;
 use super::{
     acknowledged::Acknowledged,
     checkpoints::{Checkpoints, Proven},
+    deposition::Deposition,
     elections::{self, Elections},
     engine::{self, VoterNode},
     fingerprints::Fingerprints,
@@ -96,6 +98,7 @@ struct Shared {
     reconfiguring: Mutex<()>,
     mandate: Mutex<Option<(Voters, Arc<Mandate>)>>,
     elections: Elections,
+    deposition: Deposition,
     clock: Clock,
     applied: watch::Receiver<u64>,
     leadership: watch::Receiver<Leadership>,
@@ -174,6 +177,7 @@ impl Ledger {
                 log,
                 snapshots,
                 elections: Elections::default(),
+                deposition: Deposition::default(),
                 panicked: CancellationToken::new(),
                 clock,
                 applied,
@@ -259,6 +263,23 @@ impl Ledger {
         self.shared.elections.patience()
     }
 
+    /// The leadership, if this voter leads and hears a quorum, or follows a leader that is not overdue.
+    pub(crate) fn contact(&self) -> Option<Leadership> {
+        let leadership = *self.shared.leadership.borrow();
+        let is_recent = |heard: Instant| heard.elapsed() < self.election_timeout();
+        let is_heard = if leadership.is_self {
+            self.hears_quorum(ACKNOWLEDGES_FOR)
+        } else {
+            leadership.leader.is_some() && self.leader_heard().is_some_and(is_recent)
+        };
+        is_heard.then_some(leadership)
+    }
+
+    /// Changes the record by which this voter judges its leader. `change` also gets the present time on the clock of that record.
+    pub(crate) fn renewals(&self, change: impl FnOnce(&mut Renewals, Duration)) {
+        self.shared.deposition.renewals(change);
+    }
+
     /// The voters of the current configuration; during a change those of both.
     #[must_use]
     pub fn voters(&self) -> BTreeSet<NodeId> {
@@ -292,6 +313,7 @@ impl Ledger {
             known: self.shared.settings.known_voters.clone(),
             witness: self.shared.network.witness.clone(),
             elections: self.shared.elections.clone(),
+            deposition: self.shared.deposition.clone(),
             fingerprints: self.shared.fingerprints.clone(),
             checkpoints: self.shared.checkpoints.clone(),
             unfit: self.shared.unfit.clone(),
@@ -342,6 +364,8 @@ impl Ledger {
         let successor = leadership::successor(&self.raft().metrics().borrow_watched());
         if let Some(successor) = successor {
             let mut leadership = self.leadership();
+            let vote = self.raft().server_metrics().borrow_watched().vote;
+            self.shared.deposition.transfer(vote, successor.0);
             self.raft()
                 .trigger()
                 .transfer_leader(successor.0)
@@ -428,8 +452,11 @@ impl Ledger {
         let shared = Arc::downgrade(&self.shared);
         let engine = move || shared.upgrade().map(|shared| shared.raft.clone());
         self.spawn(elections::beat(engine.clone()));
-        let elections = self.shared.elections.clone();
-        self.spawn(elections.keep(voters.contains(&node), engine));
+        let deposition = self.shared.deposition.clone();
+        self.spawn(deposition.keep(self.network(), engine.clone()));
+        let (elections, witness) = (self.shared.elections.clone(), self.network().witness);
+        let defends = move || witness.challenges.challenger().is_some();
+        self.spawn(elections.keep(voters.contains(&node), defends, engine));
         Ok(())
     }
 }

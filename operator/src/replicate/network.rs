@@ -52,6 +52,7 @@ use crate::peer::proto::raft::{
 
 pub(super) mod attest;
 mod pipeline;
+mod poll;
 
 /// What the engine is told of the messages of a stream.
 type Outcomes<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
@@ -135,12 +136,8 @@ impl Line {
             let to = self.to;
             Unreachable::from_string(format!("the {what} of node {to} is not known"))
         };
-        if self
-            .network
-            .witness
-            .shunned
-            .has(&self.network.state.latest(), self.to)
-        {
+        let state = self.network.state.latest();
+        if self.network.witness.ignores(&state, self.to) {
             return Err(Unreachable::from_string("the voter is shunned"));
         }
         let key = self.key().ok_or_else(|| unknown("key"))?;
@@ -292,7 +289,7 @@ impl Line {
                 let vote = self.tamed(*vote, sent.term)?;
                 // The engine asserts this.
                 let is_higher = vote > Vote::new_committed(sent.term, self.network.from.0);
-                return if is_higher {
+                return if is_higher && self.is_heeded() {
                     Ok(AppendEntriesResponse::HigherVote(vote))
                 } else {
                     Err(WireError::OutOfRange("higher vote"))
@@ -300,7 +297,19 @@ impl Line {
             }
         }
         self.followed_in.store(sent.term, Relaxed);
+        self.network.witness.challenges.followed_by(self.to);
         Ok(answer)
+    }
+
+    /// Whether this leader takes over a higher term from the node.
+    fn is_heeded(&self) -> bool {
+        let Network {
+            witness,
+            state,
+            from,
+            ..
+        } = &self.network;
+        witness.challenges.heeds(&state.latest(), *from, self.to)
     }
 }
 
@@ -437,6 +446,9 @@ impl RaftNetworkV2<TypeConfig> for Line {
         let theirs = wire::read_snapshot_response(response)
             .and_then(|it| self.tamed(it.vote, term))
             .map_err(RPCError::from)?;
+        if theirs > vote && !self.is_heeded() {
+            return Err(RPCError::from(WireError::OutOfRange("higher vote")).into());
+        }
         Ok(SnapshotResponse::new(if theirs > vote {
             theirs
         } else {

@@ -7,6 +7,7 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
 use hanse_core::{
+    election::Renewals,
     id::{FederationId, NodeId, PublicKey},
     level::Level,
     state::{Lease, State},
@@ -18,6 +19,7 @@ use tonic::{Extensions, Request, Response, Status, Streaming};
 use super::{
     acknowledged::Receipt,
     checkpoints::Checkpoints,
+    deposition::{Deposition, Stance},
     elections::Elections,
     engine::{LogId, Snapshot, TypeConfig, Vote},
     fingerprints::{ANSWERS_WITHIN, Fingerprints, VERSION},
@@ -71,6 +73,7 @@ pub struct RaftService {
     pub(super) known: KnownVoters,
     pub(super) witness: Arc<Witness>,
     pub(super) elections: Elections,
+    pub(super) deposition: Deposition,
     pub(super) fingerprints: Fingerprints,
     pub(super) checkpoints: Checkpoints,
     /// Set once this replica is found to be an older copy.
@@ -136,7 +139,7 @@ impl RaftService {
         // A seat is the index of the entry that gave it. A leader that gave its seat up would have no owner to shun.
         let is_given_up =
             seated.is_none() && speaker.0 <= state.index && state.level >= Level::TRUST;
-        if revoked || is_given_up || self.witness.shunned.has(&state, speaker) {
+        if revoked || is_given_up || self.witness.ignores(&state, speaker) {
             return false;
         }
         let metrics = self.raft.server_metrics();
@@ -166,7 +169,13 @@ impl RaftService {
         let tag = message.receipt;
         let mandate = std::mem::take(&mut message.mandate);
         let mut rpc = wire::read_append(message)?;
-        let term = rpc.vote.leader_id.term;
+        let (vote, term) = (rpc.vote, rpc.vote.leader_id.term);
+        if self
+            .deposition
+            .renewals(|renewals, now| renewals.has_withdrawn(term, now))
+        {
+            return Err(Status::unavailable("this voter supports another candidate"));
+        }
         if self.check_leader(&rpc.vote, &mandate).await? {
             self.check_entries(&mut rpc, &mandate).await?;
             if let Some(entry) = acknowledged {
@@ -178,12 +187,22 @@ impl RaftService {
         let response = self.raft.append_entries(rpc).await.map_err(stopped)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.elections.heard(term);
+            self.deposition.follow(vote);
         }
         let mut answer = wire::write_append_response(&response);
         if let (AppendEntriesResponse::Success, Some(last)) = (response, last) {
             answer.receipt = self.witness.receipts.issue(term, last);
         }
         Ok(answer)
+    }
+
+    /// Whether the candidate that asks for `vote` may be elected although this voter still hears its leader.
+    async fn is_open_to(&self, vote: &Vote) -> Result<bool, Status> {
+        let own = self.own_vote().await?;
+        match self.deposition.stance(&own, vote.leader_id.node_id) {
+            Stance::Opposed => Err(Status::unavailable("this voter supports another candidate")),
+            stance => Ok(stance == Stance::Open),
+        }
     }
 
     /// Whether this replica still has what it acknowledged to the leader that voted `vote`. It must answer nothing otherwise: neither to
@@ -323,8 +342,9 @@ impl RaftApi for RaftService {
         let (_, extensions, message) = request.into_parts();
         let speaker = node_of(message.vote.as_ref());
         self.admit(&extensions, message.target.as_ref(), speaker)?;
-        let rpc = wire::read_vote_request(&message)?;
+        let mut rpc = wire::read_vote_request(&message)?;
         let mandate = self.check_candidate(&rpc.vote, &message.mandate).await?;
+        rpc.leadership_transfer = self.is_open_to(&rpc.vote).await?;
         let mut response = wire::write_vote_response(&self.raft.vote(rpc).await.map_err(stopped)?);
         if response.granted {
             self.elections.begin();
@@ -374,7 +394,15 @@ impl RaftApi for RaftService {
         self.admit(&extensions, message.target.as_ref(), speaker)?;
         let rpc = wire::read_vote_request(&message)?;
         self.check_candidate(&rpc.vote, &message.mandate).await?;
-        let response = self.raft.pre_vote(rpc).await.map_err(stopped)?;
+        let (is_open, asked, log) = (self.is_open_to(&rpc.vote).await?, rpc.vote, rpc.last_log_id);
+        let mut response = self.raft.pre_vote(rpc).await.map_err(stopped)?;
+        let own = response.vote.leader_id;
+        if is_open && asked.leader_id.term > own.term && log >= response.last_log_id {
+            response.vote_granted = true;
+            if asked.leader_id.node_id != own.node_id {
+                self.deposition.renewals(Renewals::withdraw);
+            }
+        }
         Ok(Response::new(wire::write_vote_response(&response)))
     }
 
@@ -454,6 +482,10 @@ impl RaftApi for RaftService {
         let speaker = node_of(message.from.as_ref());
         self.admit(&extensions, message.target.as_ref(), speaker)?;
         let rpc = wire::read_transfer(&message)?;
+        if *rpc.from_leader() == self.own_vote().await? {
+            self.deposition
+                .transfer(*rpc.from_leader(), *rpc.to_node_id());
+        }
         let answer = self
             .raft
             .handle_transfer_leader(rpc)

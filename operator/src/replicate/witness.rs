@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 
 use super::{
     acknowledged::Receipts,
+    challenges::Challenges,
     log_store::{LogStore, READ_BYTES},
     shunned::Shunned,
 };
@@ -43,6 +44,7 @@ impl OwnMember for PrivateKey {
 pub(super) struct Witness {
     pub(super) member: Arc<dyn OwnMember>,
     pub(super) shunned: Shunned,
+    pub(super) challenges: Challenges,
     pub(super) receipts: Receipts,
     federation: FederationId,
     node: NodeId,
@@ -62,11 +64,17 @@ impl Witness {
             receipts: Receipts::new(&member.ring().keys()[0], node),
             member,
             shunned: Shunned::default(),
+            challenges: Challenges::default(),
             federation,
             node,
             log,
             mandate: Mutex::default(),
         }
+    }
+
+    /// Whether this voter neither hears nor calls `node` for now.
+    pub(super) fn ignores(&self, state: &State, node: NodeId) -> bool {
+        self.shunned.has(state, node) || self.challenges.challenger() == Some(node)
     }
 
     pub(super) fn sign(&self, message: &[u8]) -> Attestation {

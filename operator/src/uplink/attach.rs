@@ -36,6 +36,7 @@ use crate::{
         revocation::is_revoked,
         succession::offered_by,
     },
+    replicate::leadership::Leadership,
 };
 
 /// Messages buffered for a voter. A full buffer shows that the voter does not read its stream.
@@ -57,6 +58,23 @@ pub trait LocalVoter: Send + Sync {
 
     /// Tells this voter that its own owner votes to expel `owner`.
     fn petition(&self, _owner: OwnerName) {}
+
+    /// The leadership, if this voter leads with a quorum or hears its leader.
+    fn contact(&self) -> Option<Leadership> {
+        None
+    }
+
+    /// Tells this voter that the leader has just acknowledged a heartbeat that went through this voter.
+    fn renewed(&self, _round_trip: Duration, _timings: Timings) {}
+
+    /// Tells this voter that the leader has just acknowledged a heartbeat that went through another voter.
+    fn renewed_elsewhere(&self) {}
+}
+
+/// The voter at the other end of a stream.
+pub(super) enum Target {
+    Own(Arc<dyn LocalVoter>),
+    Other(Peer),
 }
 
 /// The inputs of the uplink.
@@ -108,6 +126,8 @@ pub(super) enum StreamEnd {
     /// A voter that does not lead ends a stream so, and says nothing more.
     #[error("another member leads now")]
     AnotherLeads,
+    #[error("this member's own voter can take the stream now")]
+    OwnVoter,
     #[error("the voter refused and names {} to ask instead: {why}", voters.len())]
     Elsewhere { why: String, voters: Vec<Peer> },
     #[error("{why}")]
@@ -119,6 +139,11 @@ pub(super) enum StreamEnd {
 }
 
 impl StreamEnd {
+    /// Whether the next stream is opened at once, because nothing has failed.
+    pub(super) fn is_intended(&self) -> bool {
+        matches!(self, Self::Role(_) | Self::AnotherLeads | Self::OwnVoter)
+    }
+
     /// The end of a stream that a voter closed with `status`.
     pub(super) fn of(status: &Status) -> Self {
         let why = format!("{}: {}", status.code(), status.message());
@@ -163,14 +188,13 @@ pub(super) struct Attached {
     pub(super) welcome: Welcome,
 }
 
-/// Opens a stream to one voter. The first `turn` tries this member's own voter, the following ones the others in order.
+/// Opens a stream to one voter.
 pub(super) async fn attach(
     settings: &UplinkSettings,
-    voters: &[Peer],
+    target: &Target,
     newest: Option<&Slice>,
     timings: Timings,
     role: Role,
-    turn: usize,
 ) -> Result<Attached, StreamEnd> {
     let (up, up_rx) = mpsc::channel(BUFFER);
     let up = UpStream(up);
@@ -187,7 +211,7 @@ pub(super) async fn attach(
     };
     up.send(up::Message::Hello(hello))?;
     let within = timings.answer_within();
-    let opening = connect(settings, voters, turn, ReceiverStream::new(up_rx));
+    let opening = connect(settings, target, ReceiverStream::new(up_rx));
     let mut down = timeout(within, opening)
         .await
         .map_err(|_| StreamEnd::Silent(within))??;
@@ -216,17 +240,13 @@ fn known(newest: Option<&Slice>, succession: Option<Succession>) -> Vec<u8> {
 
 async fn connect(
     settings: &UplinkSettings,
-    voters: &[Peer],
-    turn: usize,
+    target: &Target,
     up: ReceiverStream<Up>,
 ) -> Result<DownStream, StreamEnd> {
-    let local = settings.local.borrow().clone();
-    let own = usize::from(local.is_some());
-    let turn = turn % (voters.len() + own).max(1);
-    if let (Some(local), 0) = (&local, turn) {
-        return Ok(local.attach(up));
-    }
-    let voter = voters.get(turn - own).ok_or(StreamEnd::NoVoter)?;
+    let voter = match target {
+        Target::Own(own) => return Ok(own.attach(up)),
+        Target::Other(voter) => voter,
+    };
     let response = FederationClient::new(settings.peers.channel(voter))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .attach(up)

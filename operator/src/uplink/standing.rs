@@ -16,6 +16,11 @@ impl Standing {
         self.0.borrow().attached
     }
 
+    /// Whether the published lease still runs, so that no work has been stopped for the lack of it.
+    pub(super) fn holds_lease(&self) -> bool {
+        self.0.borrow().lease_ends > Some(Instant::now())
+    }
+
     pub(super) fn set_attached(&self, attached: bool) {
         let changed = self.0.send_if_modified(|standing| {
             let changed = standing.attached != attached || standing.since.is_none();

@@ -25,7 +25,9 @@ use tonic::Status;
 use tracing::{debug, warn};
 
 use super::{
-    attach::{Attached, DownStream, StreamEnd, UpStream, UplinkSettings, attach, usable, voters},
+    attach::{
+        Attached, DownStream, StreamEnd, Target, UpStream, UplinkSettings, attach, usable, voters,
+    },
     commands::Commands,
     feed::Feed,
     handle::{Ends, LOOKUPS_AT_ONCE, Own, OwnCapacity, Uplink},
@@ -33,6 +35,7 @@ use super::{
     proofs::Proofs,
     questions::Questions,
     refusals::Refusals,
+    route::Route,
     standing::Standing,
     trials::Trials,
 };
@@ -106,7 +109,7 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
         started,
         next_beat: 0,
         suspends: Suspends::new(settings.boot.since.clone()),
-        next_voter: 0,
+        route: Route::default(),
         named: Vec::new(),
         refusals: Refusals::default(),
         settings,
@@ -137,7 +140,7 @@ struct Task {
     started: Instant,
     next_beat: u64,
     suspends: Suspends,
-    next_voter: usize,
+    route: Route,
     /// The voters that the last refusal named, until a stream is open.
     named: Vec<Peer>,
     /// Why it was not attached since it last was.
@@ -157,6 +160,8 @@ struct Conversation {
     /// Ends when this member's own voter knows that another one leads; never if there is none.
     another_leads: BoxFuture<'static, ()>,
     role: Role,
+    /// Whether the stream goes through this member's own voter.
+    is_own: bool,
 }
 
 impl Task {
@@ -168,11 +173,10 @@ impl Task {
             self.standing.set_told_as(None);
             self.lookups.begin_stream();
             self.inspections.begin_stream();
-            if let StreamEnd::Role(_) | StreamEnd::AnotherLeads = end {
+            if end.is_intended() {
                 debug!(reason = %end, "attaching again");
                 continue;
             }
-            self.next_voter = self.next_voter.wrapping_add(1);
             if self.standing.is_attached() {
                 warn!(reason = %end, "lost the stream to the federation; trying the next voter");
                 self.refusals = Refusals::default();
@@ -202,29 +206,43 @@ impl Task {
         self.notice_suspend();
         let newest = self.feed.newest();
         let voters = voters(&self.settings, newest.as_deref(), &self.named);
-        let role = *self.settings.role.borrow_and_update();
-        let opened = attach(
-            &self.settings,
-            &voters,
-            newest.as_deref(),
-            self.timings,
-            role,
-            self.next_voter,
-        );
-        match opened.await {
-            Err(end) => end,
-            Ok(attached) => match self.converse(attached, role).await {
-                Err(end) => end,
-                Ok(never) => match never {},
-            },
+        if !self.lease.holds(self.now()) {
+            self.route.forgive();
         }
+        let own = self.settings.local.borrow().clone();
+        let Some(target) = self.route.choose(own, voters) else {
+            return StreamEnd::NoVoter;
+        };
+        let lease_ended = self.lease.ends_at();
+        let Err(end) = self.converse(&target).await;
+        if !end.is_intended() {
+            let was_answered = self.lease.ends_at() != lease_ended;
+            self.route.failed(&target, was_answered);
+        }
+        if let StreamEnd::Silent(_) = end {
+            let newest = self.feed.newest();
+            let leader =
+                newest.and_then(|slice| Some(slice.members.get(&slice.federation.leader)?.key));
+            self.route.suspect(&target, leader);
+        }
+        end
     }
 
-    async fn converse(
-        &mut self,
-        attached: Attached,
-        role: Role,
-    ) -> Result<std::convert::Infallible, StreamEnd> {
+    /// Opens a stream, unless this member's own voter learns of another leader first.
+    async fn open(&mut self, target: &Target, role: Role) -> Result<Attached, StreamEnd> {
+        let (newest, another_leads) = (self.feed.newest(), self.another_leads());
+        tokio::select! {
+            biased;
+            () = another_leads => {}
+            opened = attach(&self.settings, target, newest.as_deref(), self.timings, role) => return opened,
+        }
+        self.route.restart();
+        Err(StreamEnd::AnotherLeads)
+    }
+
+    async fn converse(&mut self, target: &Target) -> Result<std::convert::Infallible, StreamEnd> {
+        let role = *self.settings.role.borrow_and_update();
+        let attached = self.open(target, role).await?;
         let Attached {
             up,
             mut down,
@@ -262,6 +280,7 @@ impl Task {
             is_answered: false,
             another_leads: self.another_leads(),
             role,
+            is_own: matches!(target, Target::Own(_)),
         };
         loop {
             self.step(&mut open, &mut down).await?;
@@ -284,7 +303,7 @@ impl Task {
             }
             () = &mut open.another_leads => {
                 // This member's own voter knows it, and is asked first.
-                self.next_voter = 0;
+                self.route.restart();
                 Err(StreamEnd::AnotherLeads)
             }
             Ok(()) = self.reports.changed() => self.send_reports(open),
@@ -323,6 +342,10 @@ impl Task {
         let within = self.timings.acknowledged_within();
         if open.last_answer.elapsed() > within {
             return Err(StreamEnd::Silent(within));
+        }
+        let own = self.settings.local.borrow().clone();
+        if open.is_answered && !open.is_own && own.is_some_and(|own| self.route.returns_to(&*own)) {
+            return Err(StreamEnd::OwnVoter);
         }
         self.next_beat += 1;
         let number = self.next_beat;
@@ -418,21 +441,29 @@ impl Task {
         self.leader.check(&answer)?;
         (open.last_answer, open.is_answered) = (Instant::now(), true);
         let timings = usable(answer.lease_ms, answer.heartbeat_ms)?;
+        let voter = self.settings.local.borrow().clone();
         if let Some(sent) = self.lease.acknowledged(answer.number, timings.lease()) {
             let round_trip = self.now().saturating_sub(sent);
             self.settings.metrics.observe_heartbeat(round_trip);
+            match &voter {
+                Some(own) if open.is_own => own.renewed(round_trip, timings),
+                Some(own) => own.renewed_elsewhere(),
+                None => {}
+            }
         }
+        self.route.forgive();
         if self.timings.heartbeat_ms != timings.heartbeat_ms {
             open.beat = beat(timings);
         }
         self.follow(timings);
         self.standing.set_alone(answer.alone);
-        let voter = self.settings.local.borrow().clone();
         let timeout = voter.and_then(|voter| voter.election_timeout());
         self.standing.set_election_timeout(timeout);
         // Work that was stopped without a lease starts again from the newest slice, not from the one before.
         if self.feed.has_slice_of_stream() {
             self.publish_lease();
+        } else if self.standing.holds_lease() {
+            self.publish_end();
         }
         Ok(())
     }

@@ -25,9 +25,11 @@ impl LeaderState {
         role: Role,
         key: &LeaseKey,
         beat: Heartbeat,
+        relay: Option<PublicKey>,
     ) -> Option<Acknowledgement> {
-        let row = |state: &hanse_core::state::State| state.members.get(member).map(|row| row.lease);
-        let lease = self.ledger.read(row)?;
+        let state = self.ledger.state();
+        let lease = state.members.get(member)?.lease;
+        let relay = relay.and_then(|key| state.member_of(&key));
         if role == Role::Active {
             self.note_control_plane(member, beat.unanswered_seconds);
         }
@@ -35,6 +37,9 @@ impl LeaderState {
         let (granted, was_last) = self.lessor(|lessor| {
             let was_early = lessor.is_early(now);
             let granted = lessor.heard(member, lease, role, now);
+            if let Some((relay, _)) = relay {
+                lessor.relayed(member, relay, now);
+            }
             (granted, was_early && !lessor.is_early(now))
         });
         if was_last || matches!(lease, Lease::Lost { .. }) {
@@ -74,7 +79,8 @@ impl LeaderState {
                 relayed.replaced.cancel();
                 return None;
             }
-            let acknowledgement = self.renew(member, role, &relayed.lease_key, heartbeat?)?;
+            let acknowledgement =
+                self.renew(member, role, &relayed.lease_key, heartbeat?, Some(relay))?;
             Some(RelayedAcknowledgement {
                 stream,
                 acknowledgement: Some(acknowledgement),

@@ -11,7 +11,6 @@
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt, future, stream};
-use hanse_core::id::NodeId;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -48,18 +47,15 @@ pub(super) fn forward(
     ReceiverStream::new(forwarded)
 }
 
-/// Waits until this voter knows that another one than `leader` leads, or is closed.
-pub(super) async fn another_leads(
-    leader: Option<NodeId>,
-    mut leadership: watch::Receiver<Leadership>,
-) {
-    let is_another = |now: &Leadership| now.leader.is_some() && now.leader != leader;
+/// Waits until this voter knows another leader or term than `before`, or is closed.
+pub(super) async fn another_leads(before: Leadership, mut leadership: watch::Receiver<Leadership>) {
+    let is_another = |now: &Leadership| now.leader.is_some() && *now != before;
     let _ = leadership.wait_for(is_another).await;
 }
 
-/// What `leader` sends, until another one leads.
+/// The messages of the leader of `before`, until its term is over and the next leader is known.
 pub(super) fn until_another_leads(
-    leader: Option<NodeId>,
+    before: Leadership,
     down: impl Stream<Item = Result<Down, Status>> + Send + 'static,
     leadership: watch::Receiver<Leadership>,
 ) -> DownStream {
@@ -69,7 +65,7 @@ pub(super) fn until_another_leads(
         }
         message
     });
-    let changed = Box::pin(another_leads(leader, leadership));
+    let changed = Box::pin(another_leads(before, leadership));
     told.take_until(changed).boxed()
 }
 
@@ -82,6 +78,7 @@ fn is_gone(status: &Status) -> bool {
 mod tests {
     use std::time::Duration;
 
+    use hanse_core::id::NodeId;
     use tokio::time::timeout;
 
     use super::*;
@@ -98,7 +95,7 @@ mod tests {
         let (leads, leadership) = watch::channel(led_by(Some(1)));
         let gone = Err(Status::unavailable("connection reset"));
         let told = stream::iter([Ok(Down::default()), gone]);
-        let mut down = until_another_leads(Some(NodeId(1)), told, leadership);
+        let mut down = until_another_leads(led_by(Some(1)), told, leadership);
         assert!(down.next().await.unwrap().is_ok());
         let waits = timeout(Duration::from_mins(1), down.next()).await;
         assert!(waits.is_err());
@@ -114,7 +111,7 @@ mod tests {
         let (_leads, leadership) = watch::channel(led_by(Some(1)));
         let refusal = Err(Status::permission_denied("revoked"));
         let told = stream::iter([refusal]);
-        let mut down = until_another_leads(Some(NodeId(1)), told, leadership);
+        let mut down = until_another_leads(led_by(Some(1)), told, leadership);
         let told = down.next().await.unwrap().unwrap_err();
         assert_eq!(told.message(), "revoked");
     }

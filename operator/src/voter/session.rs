@@ -249,10 +249,8 @@ impl Session {
             }
             let handled = match message.message {
                 Some(up::Message::Heartbeat(beat)) => {
-                    match self
-                        .leader
-                        .renew(&self.name, self.role, &self.lease_key, beat)
-                    {
+                    let (leader, relay) = (&self.leader, self.relayed.map(|(relay, _)| relay));
+                    match leader.renew(&self.name, self.role, &self.lease_key, beat, relay) {
                         Some(granted) => self.send(down::Message::Acknowledgement(granted)).await,
                         None => Ok(()),
                     }

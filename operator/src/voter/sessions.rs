@@ -22,10 +22,12 @@ use futures::{
 use hanse_core::{
     active::Role,
     command::SignedCommand,
+    election::Renewals,
     id::{NodeId, OwnerName, PublicKey},
     mutation::as_told_by,
     slice::Slice,
     state::Outcome,
+    timings::Timings,
 };
 use tokio::{
     sync::{mpsc, watch},
@@ -160,12 +162,13 @@ impl Sessions {
         up: ReceiverStream<Up>,
     ) -> Result<DownStream, Status> {
         let leadership = self.ledger().leadership();
-        let Leadership { leader, term, .. } = *leadership.borrow();
-        let node = leader;
-        let leader = self.peer(node).ok_or_else(|| {
+        let followed = *leadership.borrow();
+        let leader = self.peer(followed.leader).ok_or_else(|| {
             Status::unavailable("no leader is known; an election may be going on")
         })?;
-        let batch = batch::of_term(&self.batches, &leadership, term, || self.client(&leader));
+        let batch = batch::of_term(&self.batches, &leadership, followed.term, || {
+            self.client(&leader)
+        });
         let (stream, acknowledged) = batch.add_stream();
         let hello = Hello {
             relayed_for: member.0.to_vec(),
@@ -180,7 +183,13 @@ impl Sessions {
         let stop = CancellationToken::new();
         let ends = stop.clone().drop_guard();
         let attaching = client.attach(relay::forward(first.chain(up), stream.clone(), stop));
-        let answer = timeout(self.answer_within(), attaching).await;
+        let answer = tokio::select! {
+            biased;
+            answer = timeout(self.answer_within(), attaching) => answer,
+            () = relay::another_leads(followed, leadership.clone()) => {
+                return Err(Status::unavailable("another voter leads now"));
+            }
+        };
         let response = answer.map_err(|_| Status::unavailable("the leader does not answer"))??;
         let down = response.into_inner().inspect(move |_| stream.is_known());
         let acknowledged = acknowledged.map(|it| {
@@ -191,7 +200,7 @@ impl Sessions {
         let name = self.leader.name.clone();
         let down =
             futures::stream::select(down, acknowledged).map_ok(move |it| as_told_by(&name, it));
-        let down = relay::until_another_leads(node, down, leadership);
+        let down = relay::until_another_leads(followed, down, leadership);
         // The member is read for as long as it is told something.
         Ok(down.inspect(move |_| _ = &ends).boxed())
     }
@@ -359,8 +368,22 @@ impl LocalVoter for OwnVoter {
 
     fn another_leads(&self) -> BoxFuture<'static, ()> {
         let leadership = self.0.ledger().leadership();
-        let leader = leadership.borrow().leader;
-        relay::another_leads(leader, leadership).boxed()
+        let followed = *leadership.borrow();
+        relay::another_leads(followed, leadership).boxed()
+    }
+
+    fn contact(&self) -> Option<Leadership> {
+        self.0.ledger().contact()
+    }
+
+    fn renewed(&self, round_trip: Duration, timings: Timings) {
+        let ledger = self.0.ledger();
+        ledger.renewals(|renewals, now| renewals.renewed(now.saturating_sub(round_trip), timings));
+    }
+
+    fn renewed_elsewhere(&self) {
+        let ledger = self.0.ledger();
+        ledger.renewals(|renewals, _| renewals.renewed_elsewhere());
     }
 
     fn election_timeout(&self) -> Option<Duration> {
@@ -370,6 +393,7 @@ impl LocalVoter for OwnVoter {
     }
 
     fn attach(&self, up: ReceiverStream<Up>) -> DownStream {
+        self.0.ledger().renewals(Renewals::asked);
         let sessions = self.0.clone();
         let caller = sessions.key();
         let opened = async move { sessions.attach(caller, up).await };

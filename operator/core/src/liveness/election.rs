@@ -14,8 +14,10 @@ use std::{collections::BTreeSet, ops::Bound, time::Duration};
 
 use crate::id::NodeId;
 
+mod renewals;
 mod terms;
 
+pub use renewals::Renewals;
 pub use terms::{MAX_TERM_STEP, TermCeiling};
 
 /// How often a leader sends a heartbeat to the other voters.

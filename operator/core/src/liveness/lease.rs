@@ -105,6 +105,8 @@ pub struct Lessor {
     returned: BTreeSet<(MemberName, Epoch)>,
     /// The members that may be well and have not been heard in this term, and until when that matters.
     unheard: (BTreeSet<MemberName>, Duration),
+    /// When each voter last relayed a heartbeat, which may be that of its own member.
+    relays: BTreeMap<MemberName, Duration>,
 }
 
 /// The member that led before a term.
@@ -130,6 +132,16 @@ struct Deadline {
     /// Set once the end was reported: from then on no heartbeat counts, because the entry that takes the lease may be
     /// on its way through the log.
     due: bool,
+    /// The other member whose voter relayed the last heartbeat.
+    relay: Option<MemberName>,
+}
+
+impl Deadline {
+    fn allow_for_relay(&mut self, relays: &BTreeMap<MemberName, Duration>, timings: Timings) {
+        let heard = self.relay.as_ref().and_then(|relay| relays.get(relay));
+        let heard = heard.filter(|_| !is_on(Mutation::ExcuseRelayed));
+        self.pulse.allow_for_relay(heard.copied(), timings);
+    }
 }
 
 impl Lessor {
@@ -210,6 +222,7 @@ impl Lessor {
                     heard: false,
                     led_until: None,
                     due: false,
+                    relay: None,
                 };
                 self.held.entry(name.clone()).or_insert(granted);
                 return;
@@ -263,7 +276,9 @@ impl Lessor {
                 match self.held.get_mut(member) {
                     Some(deadline) if deadline.epoch == epoch && !deadline.due => {
                         deadline.ends = deadline.ends.max(now + self.timings.lease());
+                        deadline.allow_for_relay(&self.relays, self.timings);
                         deadline.pulse.heard(now, role, self.timings);
+                        deadline.relay = None;
                         deadline.heard = true;
                         Some(self.timings)
                     }
@@ -275,6 +290,14 @@ impl Lessor {
                 None
             }
             Lease::Revoked { .. } => None,
+        }
+    }
+
+    /// The heartbeat of `member` that was just [`heard`](Self::heard) came through the voter of `relay`.
+    pub fn relayed(&mut self, member: &MemberName, relay: &MemberName, now: Duration) {
+        self.relays.insert(relay.clone(), now);
+        if let Some(deadline) = self.held.get_mut(member).filter(|_| member != relay) {
+            deadline.relay = Some(relay.clone());
         }
     }
 
@@ -305,10 +328,10 @@ impl Lessor {
         // After a standstill this may be asked before that task runs again.
         self.awake(now);
         let timings = self.timings;
-        let silent = self
-            .held
-            .iter_mut()
-            .filter_map(|(name, deadline)| deadline.pulse.look(now, timings).then_some(name));
+        let silent = self.held.iter_mut().filter_map(|(name, deadline)| {
+            deadline.allow_for_relay(&self.relays, timings);
+            deadline.pulse.look(now, timings).then_some(name)
+        });
         silent.cloned().collect()
     }
 

@@ -53,6 +53,8 @@ pub(crate) struct Pulse {
     cleared: Option<Duration>,
     /// How often in a row it was suspected with less than ten times the steady time between.
     doublings: u32,
+    /// The extra time to find another voter, while the voter that relayed the last heartbeat may be gone.
+    grace: Duration,
 }
 
 /// When a member that is heard regularly becomes suspect, counted from its last heartbeat.
@@ -73,6 +75,7 @@ impl Pulse {
             until_heard: false,
             cleared: None,
             doublings: 0,
+            grace: Duration::ZERO,
         }
     }
 
@@ -90,6 +93,17 @@ impl Pulse {
 
     pub(crate) fn last_heard(&self) -> Duration {
         self.heard
+    }
+
+    /// Grants the grace, unless the relay of the last heartbeat was heard after the next heartbeat was due. `relay_heard` is `None` for a
+    /// member without a relay.
+    pub(crate) fn allow_for_relay(&mut self, relay_heard: Option<Duration>, timings: Timings) {
+        let due = self.heard + timings.heartbeat() + timings.heartbeat() / LEAST_ALLOWANCE;
+        self.grace = if relay_heard.is_some_and(|heard| heard < due) {
+            timings.answer_within()
+        } else {
+            Duration::ZERO
+        };
     }
 
     pub(crate) fn heard(&mut self, now: Duration, role: Role, timings: Timings) {
@@ -134,7 +148,7 @@ impl Pulse {
     fn suspect_at(&self, timings: Timings) -> Duration {
         let heartbeat = timings.heartbeat();
         let allowance = (self.deviation * DEVIATIONS).max(heartbeat / LEAST_ALLOWANCE);
-        self.heard + heartbeat * MISSED + allowance
+        self.heard + heartbeat * MISSED + allowance + self.grace
     }
 
     /// When to look again, if nothing is heard meanwhile.

@@ -3,11 +3,11 @@
 use hanse_core::{level::Level, state::State};
 use tonic::transport::Channel;
 
-use super::testbed::{FEDERATION, PipeDialer, Pipes, Voter, describe, key, three_at};
+use super::testbed::{FEDERATION, PipeDialer, Pipes, Voter, describe, key, three_at, until};
 use crate::{
     peer::proto::raft::{
         AppendRequest, Configuration, Entry, LogId, Membership, Node, SnapshotHeader, SnapshotPart,
-        Target, VoteId, entry::Payload, raft_client::RaftClient, snapshot_part::Part,
+        Target, VoteId, VoteRequest, entry::Payload, raft_client::RaftClient, snapshot_part::Part,
     },
     replicate::network::Dialer as _,
 };
@@ -166,4 +166,41 @@ async fn a_leader_cannot_talk_a_voter_out_of_its_replica() {
         refused.message(),
         "this voter never acknowledged that entry"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_claims_a_transfer_gets_no_vote_against_a_healthy_leader() {
+    let pipes = Pipes::default();
+    let [leader, victim, liar] = settled(&pipes, Level::NEWEST).await;
+    let (term, node) = (leader.leads().await.term, liar.ledger.node().0);
+    let request = VoteRequest {
+        target: heartbeat(&liar, &victim, term).target,
+        vote: Some(VoteId {
+            term: term + 1,
+            node,
+            committed: false,
+        }),
+        last_log: Some(LogId {
+            term,
+            node: 1,
+            index: 1_000,
+        }),
+        leader_transfer: true,
+        mandate: Vec::new(),
+    };
+    let answer = client(&pipes, &liar).vote(request).await.unwrap();
+    assert!(!answer.into_inner().granted);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_raises_its_own_term_follows_the_same_leader_in_a_later_term() {
+    let pipes = Pipes::default();
+    let [leader, _follower, challenger] = settled(&pipes, Level::NEWEST).await;
+    let before = leader.leads().await.term;
+    let trigger = challenger.ledger.raft().trigger();
+    trigger.elect(false).await.unwrap();
+    let after = until(challenger.ledger.leadership(), |now| {
+        now.term > before && now.leader.is_some()
+    });
+    assert_eq!(after.await.leader, Some(leader.ledger.node()));
 }

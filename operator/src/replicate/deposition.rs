@@ -1,0 +1,152 @@
+//! Replaces a leader that is still heard but renews leases too late, and keeps a healthy leader in office (docs/adr/0047).
+//!
+//! The engine refuses every candidate while it hears its leader, unless the request is marked as a transfer. This voter sets that mark
+//! itself, and never takes it from a candidate.
+
+use std::{sync::Arc, time::Duration};
+
+use hanse_core::{
+    election::{HEARTBEAT, Renewals, TURN},
+    mutation::{Mutation, is_on},
+};
+use openraft::{RaftState, async_runtime::WatchReceiver as _, raft::VoteRequest};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep_until};
+use tracing::warn;
+
+use super::{
+    engine::{TypeConfig, Vote},
+    machine::Raft,
+    network::Network,
+};
+
+/// How this voter treats a candidate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stance {
+    /// The engine decides.
+    Neutral,
+    /// The candidate may be elected although the leader is still heard.
+    Open,
+    /// The candidate is the leader that is being replaced.
+    Opposed,
+}
+
+/// This voter's opinion of its leader. Clones are the same.
+#[derive(Clone)]
+pub(super) struct Deposition {
+    started: Instant,
+    opinion: Arc<Mutex<Opinion>>,
+}
+
+#[derive(Default)]
+struct Opinion {
+    renewals: Renewals,
+    /// The vote of the leader that was heard last.
+    leader: Option<Vote>,
+    /// The vote of a leader that hands over, and its successor.
+    transfer: Option<(Vote, u64)>,
+}
+
+impl Default for Deposition {
+    fn default() -> Self {
+        Self {
+            started: Instant::now(),
+            opinion: Arc::default(),
+        }
+    }
+}
+
+impl Deposition {
+    /// Reads or changes the record of renewals. `action` also gets the present time on the clock of that record.
+    pub(super) fn renewals<T>(&self, action: impl FnOnce(&mut Renewals, Duration) -> T) -> T {
+        action(&mut self.opinion.lock().renewals, self.started.elapsed())
+    }
+
+    /// The leader with this vote was heard.
+    pub(super) fn follow(&self, leader: Vote) {
+        let mut opinion = self.opinion.lock();
+        opinion.leader = Some(leader);
+        let now = self.started.elapsed();
+        opinion.renewals.follow(leader.leader_id.term, now);
+    }
+
+    /// The leader with this vote hands over to `successor`.
+    pub(super) fn transfer(&self, leader: Vote, successor: u64) {
+        self.opinion.lock().transfer = Some((leader, successor));
+    }
+
+    /// The stance towards `candidate` of a voter whose vote is `own`.
+    pub(super) fn stance(&self, own: &Vote, candidate: u64) -> Stance {
+        let (opinion, now) = (self.opinion.lock(), self.started.elapsed());
+        if opinion.transfer == Some((*own, candidate)) {
+            return Stance::Open;
+        }
+        let Some(leader) = opinion.leader else {
+            return Stance::Neutral;
+        };
+        let (term, has_led) = (leader.leader_id.term, leader.leader_id.node_id == candidate);
+        if has_led && opinion.renewals.has_withdrawn(term, now) {
+            return Stance::Opposed;
+        }
+        // A leader that a single voter has challenged stands again, and keeps the votes of followers without a complaint.
+        if leader == *own && has_led != opinion.renewals.complains(term, now) {
+            return Stance::Open;
+        }
+        Stance::Neutral
+    }
+
+    /// Asks the other voters to replace the leader whenever it is late. Ends when there is no engine any more.
+    pub(super) async fn keep(self, network: Network, engine: impl Fn() -> Option<Raft>) {
+        loop {
+            let planned = self.renewals(|renewals, now| {
+                let late = renewals.late_at().filter(|late| *late > now);
+                late.unwrap_or(Duration::MAX).min(now + HEARTBEAT)
+            });
+            sleep_until(self.started + planned).await;
+            let Some(raft) = engine() else { return };
+            let vote = raft.server_metrics().borrow_watched().vote;
+            if self.complains(&vote, planned) && !is_on(Mutation::ReplaceSlowLeader) {
+                self.stand(&network, &raft, vote).await;
+            }
+        }
+    }
+
+    /// Whether this voter, whose vote is `own`, follows a leader that it wants replaced. It had `planned` to look earlier or now.
+    fn complains(&self, own: &Vote, planned: Duration) -> bool {
+        let (mut opinion, now) = (self.opinion.lock(), self.started.elapsed());
+        if opinion.leader != Some(*own) {
+            return false;
+        }
+        let pause = now.saturating_sub(planned);
+        if pause > TURN {
+            opinion.renewals.excuse(pause);
+        }
+        if opinion.renewals.look(now) {
+            warn!(
+                leader = own.leader_id.node_id,
+                "the leader renews this member's lease too late; it is replaced if most voters find the same"
+            );
+        }
+        opinion.renewals.complains(own.leader_id.term, now)
+    }
+
+    /// Stands for election if most voters would replace the leader whose vote is `leader`. The engine would not even ask them.
+    async fn stand(&self, network: &Network, raft: &Raft, leader: Vote) -> Option<()> {
+        let position =
+            |state: &RaftState<TypeConfig>| (*state.vote_ref(), state.log_ids.last().copied());
+        let (_, last_log) = raft.with_raft_state(position).await.ok()?;
+        let metrics = raft.server_metrics().borrow_watched().clone();
+        let request = VoteRequest::new(Vote::new(leader.leader_id.term + 1, metrics.id), last_log);
+        let voters = metrics.membership_config.membership();
+        if !network.would_elect(voters, &request).await {
+            return None;
+        }
+        // Another candidate may have been faster.
+        let (own, _) = raft.with_raft_state(position).await.ok()?;
+        if own != leader {
+            return None;
+        }
+        self.renewals(Renewals::withdraw);
+        raft.trigger().elect(false).await.ok()
+    }
+}

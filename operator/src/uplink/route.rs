@@ -1,0 +1,116 @@
+//! Chooses the voter for the next stream.
+//!
+//! A member's own voter comes first while it is in contact with a leader: then no third cluster can interrupt the stream. The other voters
+//! are tried in turn. An attempt at a slow or dead voter costs much of a lease, so a voter under suspicion is left out while the lease runs.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use hanse_core::id::PublicKey;
+
+use super::attach::{LocalVoter, Target};
+use crate::peer::Peer;
+
+#[derive(Default)]
+pub(super) struct Route {
+    /// The position in the list of the own voter, if there is one, and the other voters.
+    turn: usize,
+    /// The voters that may have caused a silence since the last acknowledgement.
+    suspects: BTreeSet<PublicKey>,
+    /// The term in which the own voter was in contact with the leader, and still got no acknowledgement from it.
+    own_failed_in: Option<u64>,
+}
+
+impl Route {
+    /// `None` if no voter is known.
+    pub(super) fn choose(
+        &mut self,
+        own: Option<Arc<dyn LocalVoter>>,
+        voters: Vec<Peer>,
+    ) -> Option<Target> {
+        if own.as_deref().is_some_and(|own| self.is_usable(own)) {
+            self.turn = 0;
+        }
+        let others = voters.into_iter().map(Target::Other);
+        let targets: Vec<Target> = own.map(Target::Own).into_iter().chain(others).collect();
+        let is_trusted = |turn: &usize| match &targets[turn % targets.len()] {
+            Target::Own(_) => true,
+            Target::Other(voter) => !self.suspects.contains(&voter.key),
+        };
+        let trusted = (self.turn..self.turn + targets.len()).find(is_trusted);
+        self.turn = trusted.unwrap_or(self.turn).checked_rem(targets.len())?;
+        targets.into_iter().nth(self.turn)
+    }
+
+    fn is_usable(&self, own: &dyn LocalVoter) -> bool {
+        let contact = own.contact();
+        contact.is_some_and(|leadership| Some(leadership.term) != self.own_failed_in)
+    }
+
+    /// Whether a working stream through another voter should move to the own voter. If so, the own voter is the next choice.
+    pub(super) fn returns_to(&mut self, own: &dyn LocalVoter) -> bool {
+        if own.contact().is_some_and(|leadership| leadership.is_self) {
+            self.own_failed_in = None;
+        }
+        self.is_usable(own)
+    }
+
+    /// The own voter has learned of a new leader, and is asked first.
+    pub(super) fn restart(&mut self) {
+        self.turn = 0;
+    }
+
+    /// A stream through `target` has failed, or could not be opened.
+    pub(super) fn failed(&mut self, target: &Target, was_answered: bool) {
+        self.turn += 1;
+        if let Target::Own(own) = target
+            && let Some(leadership) = own.contact().filter(|_| !was_answered)
+        {
+            self.own_failed_in = Some(leadership.term);
+        }
+    }
+
+    /// The stream through `target` fell silent, because of that voter or of the `leader`.
+    pub(super) fn suspect(&mut self, target: &Target, leader: Option<PublicKey>) {
+        self.suspects.extend(leader);
+        if let Target::Other(voter) = target {
+            self.suspects.insert(voter.key);
+        }
+    }
+
+    /// A heartbeat was acknowledged, or the lease has ended: every voter is worth an attempt again.
+    pub(super) fn forgive(&mut self) {
+        self.suspects.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn next(route: &mut Route) -> (u8, Target) {
+        let voter = |number| Peer {
+            address: String::new(),
+            key: PublicKey([number; 32]),
+        };
+        match route.choose(None, [1, 2, 3].map(voter).into()) {
+            Some(Target::Other(voter)) => (voter.key.0[0], Target::Other(voter)),
+            _ => panic!("there are only other voters"),
+        }
+    }
+
+    #[test]
+    fn after_a_silence_neither_the_relay_nor_the_leader_is_tried_while_a_third_voter_answers() {
+        let mut route = Route::default();
+        let (first, relay) = next(&mut route);
+        route.failed(&relay, true);
+        route.suspect(&relay, Some(PublicKey([2; 32])));
+        let (second, third_voter) = next(&mut route);
+        route.failed(&third_voter, false);
+        let (again, third_voter) = next(&mut route);
+        route.failed(&third_voter, false);
+        route.suspect(&third_voter, None);
+        let (last, _) = next(&mut route);
+        assert_eq!([first, second, again, last], [1, 3, 3, 1]);
+        assert!(route.choose(None, Vec::new()).is_none());
+    }
+}
