@@ -52,7 +52,7 @@ pub enum Statement {
         circle: Box<CircleRef>,
         digest: Digest,
     },
-    /// `key` is the key of an allowed member with a placement or removal of `workload`.
+    /// `key` is the key of an allowed member with a placement of `workload`, or with a removal that is not idle.
     Hosts {
         workload: WorkloadKey,
         key: PublicKey,
@@ -127,7 +127,11 @@ impl Statement {
             }),
             Self::Hosts { workload, key } => state.member_of(key).is_some_and(|(name, _)| {
                 state.is_allowed_host(workload, name)
-                    && state.hosts_of(workload).any(|it| it == name)
+                    && state.hosts_of(workload).any(|host| host == name)
+                    && state
+                        .removals
+                        .get(workload, name)
+                        .is_none_or(|removal| !removal.idle)
             }),
             Self::Export { workload, digest } => {
                 Export::of(state, workload).is_some_and(|it| it.digest() == *digest)

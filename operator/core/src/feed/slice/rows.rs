@@ -193,10 +193,14 @@ fn hosts(
     let covered: BTreeSet<&MemberName> = surges.flat_map(|surge| &surge.covers).collect();
 
     let removals = state.removals.of(key).map(|(member, removal)| {
-        let row = HostStanding {
+        let mut row = HostStanding {
             removing: true,
             ..idle(member, removal.epoch)
         };
+        // A member in which nothing runs has no address to offer.
+        if let Some(report) = row.report.as_mut().filter(|_| removal.idle) {
+            report.endpoints = None;
+        }
         (member.clone(), row)
     });
     let placements = rows().map(|(member, placement)| {

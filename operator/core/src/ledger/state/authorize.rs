@@ -3,7 +3,8 @@
 use super::{Member, Rejection, State, room::check_bytes};
 use crate::{
     command::{Command, SignedCommand},
-    id::MemberName,
+    grant::consent,
+    id::{MemberName, WorkloadKey},
     level::Level,
 };
 
@@ -42,6 +43,23 @@ impl State {
         self.level >= Level::TRUST
             && self.members.get(revoked).is_some_and(is_foreign_voter)
             && !self.has_most_votes(&asker.owner)
+    }
+
+    /// Whether both owners consent to the workload in `member`. True of an unknown workload, about which a claim changes nothing.
+    fn could_have_hosted(&self, member: &Member, key: &WorkloadKey) -> bool {
+        self.workloads.get(key).is_none_or(|row| {
+            row.spec.placement.owners.allow(&key.owner, &member.owner)
+                && consent(&member.owner, &member.grants, key, &row.spec.kinds()).is_ok()
+        })
+    }
+
+    /// Whether the member has a placement of the workload, or has just lost it: a task may end just before its workload moves.
+    fn runs_tasks_of(&self, name: &MemberName, workload: &WorkloadKey) -> bool {
+        let removal = self.removals.get(workload, name);
+        self.placements.get(workload, name).is_some()
+            || self.level >= Level::DELETIONS
+                && removal.is_some_and(|removal| !removal.idle)
+                && !self.owes_another(workload, name)
     }
 
     /// Whether `member`, called `name`, may ask `command`.
@@ -92,11 +110,14 @@ impl State {
                 "members of the owner that founded it",
             ),
             Command::Complete { workload, .. } | Command::Fail { workload, .. } => Permission::of(
-                self.placements.get(workload, name).is_some()
-// A task may end just before its workload moves.
-|| (self.level >= Level::DELETIONS && self.removals.get(workload, name).is_some_and(|it| !it.idle) && !self.owes_another(workload, name)),
+                self.runs_tasks_of(name, workload),
                 format!("the end of objects of workload '{workload}'"),
                 "its hosts",
+            ),
+            Command::Stray { workload } => Permission::of(
+                !self.distrusts_strays() || self.could_have_hosted(member, workload),
+                format!("a removal of workload '{workload}'"),
+                "members that its `placement.owners` and their own grants allow to host it",
             ),
             Command::Try { .. } => Permission::of(false, "a trial", "nobody: it is for hosts"),
             Command::RaiseLevel { .. }
@@ -123,8 +144,7 @@ impl State {
             | Command::PublishGrants { .. }
             | Command::PublishKinds { .. }
             | Command::PublishForbiddenKinds { .. }
-            | Command::ConfirmRemoval { .. }
-            | Command::Stray { .. } => Permission::of(true, "", ""),
+            | Command::ConfirmRemoval { .. } => Permission::of(true, "", ""),
         }
     }
 }

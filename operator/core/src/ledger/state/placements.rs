@@ -286,6 +286,8 @@ impl State {
 
     /// Adds a removal for objects that a host has by a decision that this ledger lacks. Does nothing if the workload is placed or being
     /// removed there, or if it is unknown: then its owner may never have removed it.
+    ///
+    /// Only the host's word says that it ran the workload. So its removal is idle: it blocks no `Single`, and permits nothing.
     pub(super) fn reclaim(
         &mut self,
         index: u64,
@@ -297,9 +299,14 @@ impl State {
         let has_row = is_placed || is_prepared || self.removals.get(workload, &host).is_some();
         if let Some(row) = self.workloads.get(workload).filter(|_| !has_row) {
             let keep = row.spec.volumes.on_move.into();
-            self.require_removal(index, (host, false), workload, keep);
+            let idle = self.distrusts_strays();
+            self.require_removal(index, (host, idle), workload, keep);
         }
         Ok(())
+    }
+
+    pub(super) fn distrusts_strays(&self) -> bool {
+        self.level >= Level::SAFE_DATA && !is_on(Mutation::CheckStray)
     }
 
     /// A revoked member's pending removals no longer block the deletion of workloads, but for `Single` ones. All are dropped once it is

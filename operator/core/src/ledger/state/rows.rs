@@ -351,7 +351,7 @@ pub struct Removal {
     /// Whether it stops by itself when the host's lease ends: it was placed as a `Single`.
     #[serde(default)]
     pub stops: bool,
-    /// Whether nothing of it runs there: its objects were only ready.
+    /// Whether nothing of it runs there: its objects were only ready, or only the host itself says that it has any.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub idle: bool,
     /// Whether it goes on as a `Single`, so that nothing of it may run there. From [`Level::MOVES`] on.

@@ -30,6 +30,7 @@ mod leases;
 mod levels;
 mod membership;
 mod outages;
+mod permissions;
 mod placements;
 mod properties;
 mod slices;

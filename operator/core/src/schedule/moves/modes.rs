@@ -126,7 +126,11 @@ pub(crate) fn single(context: &WorkloadContext<'_>) -> Selection {
     let Some(best) = context.shortlist.first() else {
         return (DesiredShares::new(), Some(reasons::no_host(context)));
     };
-    let former_hosts = || state.removals.of(key).map(|(name, _)| name);
+    // Any allowed member can give itself an idle removal.
+    let former_hosts = || {
+        let removals = state.removals.of(key);
+        removals.filter_map(|(name, removal)| (!removal.idle).then_some(name))
+    };
     // A former host can restart the copy at once. Any other member has to wait for that host.
     let may_restart = |name: &&MemberName| {
         !context.view.is_unresponsive(name)
