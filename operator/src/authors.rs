@@ -1,15 +1,16 @@
 //! Who may speak for an owner. The leader says who the author of a workload is; this member asks for proof.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use hanse_core::{
     command::SignedCommand,
     id::{MemberName, OwnerName, PublicKey, Signature, WorkloadKey},
     inquiry::{Answer, Question},
+    mutation::{Mutation, is_on},
     slice::Slice,
     statement::Statement,
 };
-use tokio::sync::Mutex;
+use tokio::{sync::Mutex, time::Instant};
 use tracing::warn;
 
 use crate::{
@@ -17,14 +18,27 @@ use crate::{
     uplink::{Uncertified, Uplink},
 };
 
+/// For how long a certificate of a key covers new commands. A leader can hide a revocation or a rotation for no longer.
+const KEY_CERTIFIED_FOR: Duration = Duration::from_secs(5);
+
+/// The last command of a workload that this member accepted.
+#[derive(Clone, Copy)]
+struct Accepted {
+    issuer: PublicKey,
+    signature: Signature,
+    /// Whether most voters certified the command itself as the current version, and not only its key.
+    was_current: bool,
+}
+
 /// The owners that this member has met.
 pub struct Authors {
     membership: KeptMembership,
     uplink: Uplink,
     /// Held while the leader is asked who vouches for an author.
     asking: Mutex<()>,
-    /// The last certified command of each workload whose signer is revoked or has rotated its key.
-    inherited: parking_lot::Mutex<BTreeMap<WorkloadKey, Signature>>,
+    /// When each key was last certified for its owner.
+    keys: parking_lot::Mutex<BTreeMap<(OwnerName, PublicKey), Instant>>,
+    accepted: parking_lot::Mutex<BTreeMap<WorkloadKey, Accepted>>,
 }
 
 impl Authors {
@@ -35,7 +49,8 @@ impl Authors {
             membership,
             uplink,
             asking: Mutex::default(),
-            inherited: parking_lot::Mutex::default(),
+            keys: parking_lot::Mutex::default(),
+            accepted: parking_lot::Mutex::default(),
         }
     }
 
@@ -63,59 +78,99 @@ impl Authors {
             .members
             .get(home)
             .is_none_or(|row| row.key != key || row.lease.is_revoked());
-        let certified = if is_retired {
-            self.certify_command(slice, workload, proof).await
-        } else {
-            self.certify_key(owner, key).await
-        };
+        let mut certified = Err(Uncertified::Refused);
+        if !is_retired {
+            certified = match self.accepted(workload, proof) {
+                Some(_) => Ok(()),
+                None => self.certify_key(owner, key).await,
+            };
+        }
+        match certified {
+            Ok(()) if self.accepted(workload, proof).is_none() => {
+                self.keep(slice, workload, proof, false);
+            }
+            // The list of members is the leader's word, so a key that it shows as current may be retired too.
+            Err(Uncertified::Refused) => {
+                certified = self.certify_command(slice, workload, proof).await;
+            }
+            Ok(()) | Err(Uncertified::Unanswered) => {}
+        }
         (certified != Err(Uncertified::Unanswered)).then(|| certified.is_ok())
     }
 
-    /// Checks with most voters that `key` speaks for `owner`, unless this member knows that already.
+    /// Checks with most voters that `key` speaks for `owner`, unless they have just confirmed that.
     pub(crate) async fn certify_key(
         &self,
         owner: &OwnerName,
         key: PublicKey,
     ) -> Result<(), Uncertified> {
-        let is_known = || self.membership.look(|it| it.owners.know(owner, &key));
-        if is_known() {
+        let row = (owner.clone(), key);
+        let is_recent =
+            |asked: &Instant| asked.elapsed() < KEY_CERTIFIED_FOR || is_on(Mutation::CheckRetired);
+        let is_certified = || self.keys.lock().get(&row).is_some_and(is_recent);
+        if is_certified() {
             return Ok(());
         }
         let _turn = self.asking.lock().await;
-        if !is_known() {
+        if !is_certified() {
+            let (owner, asked) = (owner.clone(), Instant::now());
             self.uplink
-                .certify(Statement::Author {
-                    owner: owner.clone(),
-                    key,
-                })
+                .certify(Statement::Author { owner, key })
                 .await?;
-            self.note(|it| it.owners.certified(owner, key));
+            let mut keys = self.keys.lock();
+            keys.retain(|_, asked| is_recent(asked));
+            keys.insert(row.clone(), asked);
         }
         Ok(())
     }
 
-    async fn certify_command(
+    /// Checks with most voters that `proof` is the current version of `workload`, unless they confirmed that after this member last
+    /// accepted another version.
+    pub(crate) async fn certify_command(
         &self,
         slice: &Slice,
         workload: &WorkloadKey,
         proof: &SignedCommand,
     ) -> Result<(), Uncertified> {
-        let signature = proof.signature;
-        if self.inherited.lock().get(workload) == Some(&signature) {
+        if self
+            .accepted(workload, proof)
+            .is_some_and(|known| known.was_current)
+        {
             return Ok(());
         }
-        self.uplink
-            .certify(Statement::Current {
-                workload: workload.clone(),
-                signature,
-            })
-            .await?;
-        let mut inherited = self.inherited.lock();
-        if inherited.len() > 2 * (slice.placements.len() + slice.workloads.len()) {
-            inherited.clear();
-        }
-        inherited.insert(workload.clone(), signature);
+        let statement = Statement::Current {
+            workload: workload.clone(),
+            signature: proof.signature,
+        };
+        self.uplink.certify(statement).await?;
+        self.keep(slice, workload, proof, true);
         Ok(())
+    }
+
+    fn accepted(&self, workload: &WorkloadKey, proof: &SignedCommand) -> Option<Accepted> {
+        let known = self.accepted.lock().get(workload).copied();
+        known.filter(|known| (known.issuer, known.signature) == (proof.issuer, proof.signature))
+    }
+
+    fn keep(
+        &self,
+        slice: &Slice,
+        workload: &WorkloadKey,
+        proof: &SignedCommand,
+        was_current: bool,
+    ) {
+        let mut accepted = self.accepted.lock();
+        if accepted.len() > 2 * (slice.placements.len() + slice.workloads.len()) {
+            accepted.retain(|key, _| {
+                slice.placements.contains_key(key) || slice.workloads.contains_key(key)
+            });
+        }
+        let known = Accepted {
+            issuer: proof.issuer,
+            signature: proof.signature,
+            was_current,
+        };
+        accepted.insert(workload.clone(), known);
     }
 
     /// Whether `author`, who signed with the key `signer`, speaks for `owner`. For one that this member does not know, it asks the leader who

@@ -22,7 +22,7 @@ use hanse_core::{
     workload::{ScalePath, Sealed},
 };
 use tokio::time::timeout;
-use tracing::info;
+use tracing::{debug, info};
 
 use self::limits::Unadmitted;
 use super::{
@@ -159,6 +159,16 @@ impl Host {
                 return if may_pass { Next::Retry } else { Next::Done };
             }
         };
+        // An honest leader's slice may be overtaken by an edit too, so this is no refusal.
+        if verified.needs_current_version()
+            && let Err(why) = self
+                .authors
+                .certify_command(slice, key, &placement.proof)
+                .await
+        {
+            debug!(workload = %key, %why, "a version waits until it is certified as the current version");
+            return Next::Retry;
+        }
         if verified.stops_with_lease() && !self.holds_lease() {
             return self.report_stopped(key, placement);
         }

@@ -10,6 +10,7 @@ use hanse_core::{
     id::{Epoch, FederationId, MemberName, OwnerName, PublicKey, WorkloadKey},
     jurisdiction::allows,
     level::Level,
+    mutation::{Mutation, is_on},
     slice::{AssignedPlacement, Slice},
     workload::{FenceImage, Manifest, Mode, Share, SpecError, Values, WorkloadSpec},
 };
@@ -59,6 +60,7 @@ pub(super) struct Verified<'a> {
     added: Vec<Manifest>,
     consent: Consent,
     guest: bool,
+    is_strict: bool,
     fence: Option<Fence<'a>>,
 }
 
@@ -128,6 +130,17 @@ impl<'a> Verified<'a> {
         self.written.stops_with_lease()
     }
 
+    /// Whether most voters must certify this version before it is applied. An older version could delete the objects of the applied
+    /// version, or run on newer data. A stateless workload that is new here needs no certificate, so that its failover does not wait.
+    pub(super) fn needs_current_version(&self) -> bool {
+        let proof = &self.placement.proof;
+        let needs = match &self.inventory {
+            Some(applied) => applied.signed != [(proof.issuer, proof.sequence)].into(),
+            None => self.written.data.is_some() || self.written.has_claims(),
+        };
+        needs && !is_on(Mutation::CheckVersion)
+    }
+
     /// Sets the record of a guest that its inventory gets.
     pub(super) fn set_stay(&mut self, stay: Stay) {
         self.inventory.get_or_insert_default().stay = stay;
@@ -140,6 +153,10 @@ impl<'a> Verified<'a> {
         inventory.epoch = *epoch;
         inventory.bundle.clone_from(&self.written.bundle);
         inventory.federation = Some(self.federation);
+        // From the level of certificates on, the command of another key counts only as the current version.
+        if self.is_strict {
+            inventory.signed.clear();
+        }
         inventory.signed.insert(proof.issuer, proof.sequence);
         inventory
     }
@@ -270,6 +287,7 @@ pub(super) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         federation: slice.federation.id,
         fence,
         guest: *owner != key.owner,
+        is_strict: slice.federation.level >= Level::TRUST,
         key,
         placement,
         share: spec.at_most(&placement.share),
