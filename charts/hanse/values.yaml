@@ -83,7 +83,8 @@ notify:
 log:
   # text or json
   format: json
-  filter: info,openraft=warn
+  # In the syntax of RUST_LOG. Empty: `info`, without the noise of libraries.
+  filter: ""
 
 # Immutable after installation: Kubernetes rejects an upgrade that changes these values. docs/runbooks/ledger-not-open.md shows how to
 # expand the volume.

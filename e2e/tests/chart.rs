@@ -96,7 +96,7 @@ const SETTINGS_OF_A_FOUNDER: [(&str, &str); 27] = [
     ("HANSE_REGION", "fsn1"),
     ("HANSE_SHARED_NAME", "hanse-member"),
     ("HANSE_WORKLOAD_ROLE", "hanse-system:hanse:workloads"),
-    ("RUST_LOG", "info,openraft=warn"),
+    ("RUST_LOG", ""),
 ];
 
 fn chart() -> PathBuf {
