@@ -105,6 +105,12 @@ async fn data_survives_lost_claims_and_a_workload_that_is_created_again() -> Res
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and PostgreSQL: `.ci/run outages` runs it"]
+async fn a_starved_leader_is_replaced_before_a_request_fails() -> Result<()> {
+    Box::pin(data::gray::run()).await
+}
+
 async fn an_upgrade_fails_no_request_and_restarts_no_container(fleet: &RealFleet) -> Result<()> {
     let before = containers(fleet).await?;
     let mut client = fleet.switch.client().await?;
