@@ -113,7 +113,7 @@ pub async fn all_know(ledger: &Ledger, level: Level) -> bool {
 }
 
 /// Asks all other voters what they hold after the entry at `index`. Returns how many voters there are, and who answered what.
-async fn ask_others(ledger: &Ledger, index: u64) -> (usize, Vec<(NodeId, Held)>) {
+pub(super) async fn ask_others(ledger: &Ledger, index: u64) -> (usize, Vec<(NodeId, Held)>) {
     let voters = {
         let metrics = ledger.raft().server_metrics();
         let metrics = metrics.borrow_watched();

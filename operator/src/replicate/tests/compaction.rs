@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::testbed::{Pipes, Voter, describe, three};
-use crate::replicate::{compaction::keep_compacting, engine::LogId};
+use crate::replicate::{
+    compaction::keep_compacting, engine::LogId, erasure::all_voters_are_current,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_voter_cuts_its_log_after_so_many_bytes() {
@@ -79,4 +81,15 @@ async fn an_erased_value_is_in_no_file() {
         .unwrap();
     assert!(files_with_it().is_empty(), "{:?}", files_with_it());
     voter.asks(describe("goes-on")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erasure_waits_for_a_voter_that_lacks_entries() {
+    let pipes = Pipes::default();
+    let [leader, _follower, absent] = three(&pipes).await;
+    absent.has_applied(leader.asks(describe("all")).await).await;
+    assert!(all_voters_are_current(&leader.ledger).await);
+    absent.killed().await;
+    leader.asks(describe("two")).await;
+    assert!(!all_voters_are_current(&leader.ledger).await);
 }
