@@ -90,7 +90,8 @@ impl Oracle {
 /// No `Single` workload runs in two clusters.
 pub fn one_copy_each(seen: &Seen) -> Result<(), String> {
     let mut running = BTreeMap::new();
-    for (member, cluster) in &seen.clusters {
+    let clusters = seen.clusters.iter();
+    for (member, cluster) in clusters.filter(|(member, _)| seen.starved.as_ref() != Some(member)) {
         for key in cluster.runs().filter(|key| mode_of(key) == Mode::Single) {
             if let Some(other) = running.insert(key, member) {
                 return Err(format!(

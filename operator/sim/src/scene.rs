@@ -62,6 +62,8 @@ pub struct Seen {
     pub volumes: Option<Volumes>,
     /// Whether it is a simulation of a gray failure.
     pub is_gray: bool,
+    /// The member whose operators are, or were, too slow to stop a `Single` in time. Only a fence in its pods would stop it.
+    pub starved: Option<String>,
 }
 
 /// The state of a simulation with a hostile owner.

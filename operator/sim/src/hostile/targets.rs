@@ -55,7 +55,7 @@ fn spec(name: &str, claims: &[String]) -> Value {
     let pod = json!({"terminationGracePeriodSeconds": 1, "volumes": claims.iter().map(volume).collect::<Vec<_>>()});
     let deployment = json!({"replicas": 1, "template": {"spec": pod}});
     manifests.push(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": deployment}));
-    json!({"manifests": manifests, "placement": {"mode": "Single", "owners": []}, "data": {"driver": "Volumes"}})
+    json!({"manifests": manifests, "placement": {"mode": "Single", "owners": []}, "failover": {"standby": 1}, "data": {"driver": "Volumes"}})
 }
 
 /// Applies the first versions in their home, and the second versions in the editor once the simulation has noted the first.

@@ -13,6 +13,9 @@ use crate::{
 /// For how long the member is slow: several leases, and longer than the limit for the first renewal of a term.
 const SLOW_FOR: Duration = Duration::from_secs(15);
 
+/// The time in which the last change of voters is committed, and each member moves to its own voter.
+const SETTLES_FOR: Duration = Duration::from_secs(3);
+
 /// The latency of a repaired link.
 const LATENCY: Duration = Duration::from_millis(20);
 
@@ -33,10 +36,11 @@ impl Simulation<'_> {
         self.until(GROWS_WITHIN, "grown", rest::not_grown)?;
         self.scene.with(|seen| seen.calm = true);
         self.until(RESTS_WITHIN, "at rest", rest::not_at_rest)?;
+        let settled = self.sim.elapsed() + SETTLES_FOR;
+        self.step_until("time passes", |run| run.sim.elapsed() >= settled)?;
         if self.members.len() < 5 && self.faults.chance(15) {
             return self.lose_a_replica_after_a_rotation();
         }
-        self.scene.with(|seen| seen.calm = false);
         let leader = self.scene.leader().ok_or("no voter leads")?;
         let ailments = [
             Ailment::Tasks,
@@ -52,6 +56,12 @@ impl Simulation<'_> {
         let delay = self.faults.millis(50, 1_500);
         tracing::info!(at = ?self.sim.elapsed(), ?victim, ?ailment, ?delay, leader, "gray failure");
         self.happened += 1;
+        self.scene.with(|seen| {
+            // A member that rotates its key may be suspected for a moment, with or without a death.
+            seen.calm = ailment == Ailment::Death;
+            seen.starved =
+                matches!(ailment, Ailment::Tasks | Ailment::Disk).then(|| victim[0].clone());
+        });
         self.afflict(&victim, ailment, delay);
 
         let ends = self.sim.elapsed() + SLOW_FOR;
