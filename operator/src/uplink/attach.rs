@@ -68,7 +68,7 @@ pub trait LocalVoter: Send + Sync {
     fn renewed(&self, _round_trip: Duration, _timings: Timings) {}
 
     /// Tells this voter that the leader has just acknowledged a heartbeat that went through another voter.
-    fn renewed_elsewhere(&self) {}
+    fn renewed_elsewhere(&self, _timings: Timings) {}
 }
 
 /// The voter at the other end of a stream.

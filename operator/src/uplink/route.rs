@@ -3,12 +3,25 @@
 //! A member's own voter comes first while it is in contact with a leader: then no third cluster can interrupt the stream. The other voters
 //! are tried in turn. An attempt at a slow or dead voter costs much of a lease, so a voter under suspicion is left out while the lease runs.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use hanse_core::id::PublicKey;
+use tokio::time::Instant;
 
 use super::attach::{LocalVoter, Target};
 use crate::peer::Peer;
+
+/// The pause before an own voter that has failed is preferred again. It doubles with each failure in a term, up to the second value.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_mins(10);
+
+/// The own voter was in contact with the leader of `term`, and still got no acknowledgement from it.
+#[derive(Clone, Copy)]
+struct OwnFailure {
+    term: u64,
+    at: Instant,
+    pause: Duration,
+}
 
 #[derive(Default)]
 pub(super) struct Route {
@@ -16,8 +29,7 @@ pub(super) struct Route {
     turn: usize,
     /// The voters that may have caused a silence since the last acknowledgement.
     suspects: BTreeSet<PublicKey>,
-    /// The term in which the own voter was in contact with the leader, and still got no acknowledgement from it.
-    own_failed_in: Option<u64>,
+    own_failure: Option<OwnFailure>,
 }
 
 impl Route {
@@ -27,7 +39,7 @@ impl Route {
         own: Option<Arc<dyn LocalVoter>>,
         voters: Vec<Peer>,
     ) -> Option<Target> {
-        if own.as_deref().is_some_and(|own| self.is_usable(own)) {
+        if own.as_deref().is_some_and(|own| self.prefers(own)) {
             self.turn = 0;
         }
         let others = voters.into_iter().map(Target::Other);
@@ -41,17 +53,13 @@ impl Route {
         targets.into_iter().nth(self.turn)
     }
 
-    fn is_usable(&self, own: &dyn LocalVoter) -> bool {
-        let contact = own.contact();
-        contact.is_some_and(|leadership| Some(leadership.term) != self.own_failed_in)
-    }
-
-    /// Whether a working stream through another voter should move to the own voter. If so, the own voter is the next choice.
-    pub(super) fn returns_to(&mut self, own: &dyn LocalVoter) -> bool {
-        if own.contact().is_some_and(|leadership| leadership.is_self) {
-            self.own_failed_in = None;
-        }
-        self.is_usable(own)
+    /// Whether the own voter is the first choice now, also for a stream that works through another voter.
+    pub(super) fn prefers(&self, own: &dyn LocalVoter) -> bool {
+        own.contact().is_some_and(|leadership| {
+            self.own_failure.is_none_or(|failure| {
+                failure.term != leadership.term || failure.at.elapsed() >= failure.pause
+            })
+        })
     }
 
     /// The own voter has learned of a new leader, and is asked first.
@@ -65,7 +73,11 @@ impl Route {
         if let Target::Own(own) = target
             && let Some(leadership) = own.contact().filter(|_| !was_answered)
         {
-            self.own_failed_in = Some(leadership.term);
+            let term = leadership.term;
+            let earlier = self.own_failure.filter(|failure| failure.term == term);
+            let pause = earlier.map_or(FIRST_PAUSE, |failure| LONGEST_PAUSE.min(failure.pause * 2));
+            let at = Instant::now();
+            self.own_failure = Some(OwnFailure { term, at, pause });
         }
     }
 

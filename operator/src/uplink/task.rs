@@ -344,7 +344,7 @@ impl Task {
             return Err(StreamEnd::Silent(within));
         }
         let own = self.settings.local.borrow().clone();
-        if open.is_answered && !open.is_own && own.is_some_and(|own| self.route.returns_to(&*own)) {
+        if open.is_answered && !open.is_own && own.is_some_and(|own| self.route.prefers(&*own)) {
             return Err(StreamEnd::OwnVoter);
         }
         self.next_beat += 1;
@@ -447,7 +447,7 @@ impl Task {
             self.settings.metrics.observe_heartbeat(round_trip);
             match &voter {
                 Some(own) if open.is_own => own.renewed(round_trip, timings),
-                Some(own) => own.renewed_elsewhere(),
+                Some(own) => own.renewed_elsewhere(timings),
                 None => {}
             }
         }

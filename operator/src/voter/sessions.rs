@@ -381,9 +381,9 @@ impl LocalVoter for OwnVoter {
         ledger.renewals(|renewals, now| renewals.renewed(now.saturating_sub(round_trip), timings));
     }
 
-    fn renewed_elsewhere(&self) {
+    fn renewed_elsewhere(&self, timings: Timings) {
         let ledger = self.0.ledger();
-        ledger.renewals(|renewals, _| renewals.renewed_elsewhere());
+        ledger.renewals(|renewals, _| renewals.renewed_elsewhere(timings));
     }
 
     fn election_timeout(&self) -> Option<Duration> {

@@ -68,8 +68,9 @@ impl Renewals {
     }
 
     /// The leader acknowledged a heartbeat that the member sent through another voter.
-    pub fn renewed_elsewhere(&mut self) {
+    pub fn renewed_elsewhere(&mut self, timings: Timings) {
         self.owed_since = None;
+        self.timings = Some(timings);
     }
 
     /// This voter's own process stood still for so long, which is no fault of the leader.
@@ -155,7 +156,7 @@ mod tests {
         served(&mut renewals, 1, 0);
         renewals.excuse(ms(3_000));
         assert_eq!(renewals.late_at(), Some(ms(4_625)));
-        renewals.renewed_elsewhere();
+        renewals.renewed_elsewhere(Timings::default());
         assert_eq!(renewals.late_at(), None);
         renewals.asked(ms(9_000));
         assert_eq!(renewals.late_at(), Some(ms(10_625)));
