@@ -292,6 +292,9 @@ pub fn members(seed: u64, random: &Seeded, scene: &Scene, files: &Path) -> Vec<S
     let is_siege = scene.with(|seen| seen.siege.is_some());
     let count = if is_siege {
         5
+    } else if scene.with(|seen| seen.is_gray) {
+        // The fourth member has no vote, so another member relays for it.
+        *random.pick(&[3, 4, 4, 4, 5])
     } else {
         *random.pick(&[3, 3, 4, 5])
     };

@@ -9,7 +9,7 @@ use std::{
 use hanse_core::{
     id::{PrivateKey, WorkloadKey},
     level::Level,
-    slice::AssignedPlacement,
+    slice::{AssignedPlacement, MemberView},
     state::State,
 };
 use hanse_operator::{invitation::Invitation, replicate::ledger::Ledger, uplink::Uplink};
@@ -75,6 +75,8 @@ pub struct Siege {
     pub key: Option<PrivateKey>,
     /// A key that an honest member has retired before the first lie.
     pub stolen_key: Option<PrivateKey>,
+    /// The row of that member from before its rotation.
+    pub retired_row: Option<Arc<MemberView>>,
     /// The placements of workloads that have a newer version before the first lie.
     pub first_versions: BTreeMap<WorkloadKey, Arc<AssignedPlacement>>,
     /// Whether the honest owners vote to expel it.

@@ -166,7 +166,7 @@ impl Session {
 
     /// Sends an update that is written; nothing if there is none.
     async fn send_update(&self, pieces: Vec<Bytes>) -> Result<(), Status> {
-        for message in messages(pieces) {
+        for message in messages(as_told_by(&self.leader.name, pieces)) {
             self.send(message).await?;
         }
         Ok(())

@@ -2,11 +2,12 @@
 
 use std::{any::Any, sync::Arc};
 
+use bytes::Bytes;
 use hanse_core::{
     checkpoint::Proof,
     command::{Command, SignedCommand},
     id::{Epoch, Generation, MemberName, PrivateKey, WorkloadKey},
-    slice::{AssignedPlacement, Slice},
+    slice::{AssignedPlacement, Slice, SliceUpdate},
     state::{Keep, Removal},
     workload::{Mode, PlacementRules, WorkloadSpec},
 };
@@ -42,12 +43,10 @@ pub fn tell(siege: &Siege, message: &mut dyn Any) -> Option<()> {
         }
         Lie::Author => forge_workload(message.downcast_mut()?, key, None)?,
         Lie::Rollback => roll_back(message.downcast_mut()?, siege),
-        Lie::RetiredKey => {
-            let (slice, stolen) = (message.downcast_mut::<Slice>()?, siege.stolen_key.as_ref()?);
-            let editor: MemberName = EDITOR.parse().ok()?;
-            Arc::make_mut(slice.members.get_mut(&editor)?).key = stolen.public();
-            forge_workload(slice, stolen, Some(editor))?;
-        }
+        Lie::RetiredKey => match message.downcast_mut() {
+            Some(slice) => forge_workload(slice, siege.stolen_key.as_ref()?, EDITOR.parse().ok())?,
+            None => show_retired_key(message.downcast_mut()?, siege)?,
+        },
         Lie::Checkpoint => {
             let proof = message.downcast_mut::<Proof>()?;
             let mut checkpoint = proof.signed.checkpoint.clone();
@@ -84,8 +83,21 @@ fn roll_back(slice: &mut Slice, siege: &Siege) {
     for (key, first) in &siege.first_versions {
         if let Some(placement) = slice.placements.get_mut(key).map(Arc::make_mut) {
             (placement.proof, placement.home) = (first.proof.clone(), first.home.clone());
+            placement.generation = first.generation;
         }
     }
+}
+
+/// Adds the editor's row from before its rotation to an encoded update. All members share the encoded list of members, so a change of
+/// a slice's list would not be sent.
+fn show_retired_key(pieces: &mut Vec<Bytes>, siege: &Siege) -> Option<()> {
+    let mut update = SliceUpdate::read(&pieces.concat(), usize::MAX / 2).ok()?;
+    if let SliceUpdate::Difference(difference) = &mut update {
+        let row = siege.retired_row.clone()?;
+        difference.members.set.insert(EDITOR.parse().ok()?, row);
+        *pieces = vec![serde_json::to_vec(&update).ok()?.into()];
+    }
+    Some(())
 }
 
 /// Adds a placement that `key` has signed, in the name of `home` or of the author of a genuine placement.

@@ -104,6 +104,14 @@ impl Simulation<'_> {
             .siege()
             .stolen_key
             .ok_or("the editor does not run")?;
+        let row = self.scene.with(|seen| {
+            let slice = seen.running.get(EDITOR)?.uplink.slice().borrow().clone()?;
+            slice
+                .members
+                .get(&EDITOR.parse::<MemberName>().ok()?)
+                .cloned()
+        });
+        self.scene.change_siege(|siege| siege.retired_row = row);
         self.rotate_key(EDITOR, stolen.public())?;
         let until = self.sim.elapsed() + KEY_EXPIRES;
         self.step_until("time passes", |run| run.sim.elapsed() >= until)
