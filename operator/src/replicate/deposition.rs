@@ -136,17 +136,20 @@ impl Deposition {
             |state: &RaftState<TypeConfig>| (*state.vote_ref(), state.log_ids.last().copied());
         let (_, last_log) = raft.with_raft_state(position).await.ok()?;
         let metrics = raft.server_metrics().borrow_watched().clone();
-        let request = VoteRequest::new(Vote::new(leader.leader_id.term + 1, metrics.id), last_log);
+        // A voter whose own candidacy has failed is in the next term already, and has voted for itself.
+        let term = leader.leader_id.term;
+        let request = VoteRequest::new(Vote::new(term + 2, metrics.id), last_log);
         let voters = metrics.membership_config.membership();
-        if !network.would_elect(voters, &request).await {
-            return None;
-        }
+        let highest = network.would_elect(voters, &request).await?;
         // Another candidate may have been faster.
         let (own, _) = raft.with_raft_state(position).await.ok()?;
         if own != leader {
             return None;
         }
         self.renewals(Renewals::withdraw);
+        if highest > term {
+            raft.trigger().elect(false).await.ok()?;
+        }
         raft.trigger().elect(false).await.ok()
     }
 }

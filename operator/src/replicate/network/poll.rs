@@ -10,15 +10,15 @@ use super::Network;
 use crate::replicate::engine::{Membership, TypeConfig};
 
 impl Network {
-    /// Whether most of `voters` grant `request` as a pre-vote. Takes at most [`LEADER_LEASE`].
+    /// The highest term among a majority of `voters` that grants `request` as a pre-vote; `None` without such a majority. Takes at most [`LEADER_LEASE`].
     pub(in crate::replicate) async fn would_elect(
         &self,
         voters: &Membership,
         request: &VoteRequest<TypeConfig>,
-    ) -> bool {
+    ) -> Option<u64> {
         let seats: BTreeSet<u64> = voters.voter_ids().collect();
         if !seats.contains(&self.from.0) {
-            return false;
+            return None;
         }
         let mut calls = JoinSet::new();
         for seat in seats.into_iter().filter(|seat| *seat != self.from.0) {
@@ -26,19 +26,24 @@ impl Network {
             let (mut line, request) = (self.line(NodeId(seat), node), request.clone());
             calls.spawn(async move {
                 let answer = line.pre_vote(request, RPCOption::new(LEADER_LEASE)).await;
-                answer.ok()?.vote_granted.then_some(seat)
+                let answer = answer.ok().filter(|answer| answer.vote_granted)?;
+                Some((seat, answer.vote.leader_id.term))
             });
         }
-        let mut granted = BTreeSet::from([self.from.0]);
+        let (mut granted, mut highest) = (BTreeSet::from([self.from.0]), 0);
         while let Some(answer) = calls.join_next().await {
-            granted.extend(answer.ok().flatten());
+            let Ok(Some((seat, term))) = answer else {
+                continue;
+            };
+            granted.insert(seat);
+            highest = highest.max(term);
             let mut configurations = voters.get_joint_config().iter();
             if configurations.all(|seats| seats.intersection(&granted).count() * 2 > seats.len()) {
                 // HTTP/2 servers close a connection on which many calls are cancelled. Each call has its timeout.
                 calls.detach_all();
-                return true;
+                return Some(highest);
             }
         }
-        false
+        None
     }
 }
