@@ -24,7 +24,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A request of `kubectl hanse pods`, `logs` or `events` to one host. The right to create it in a namespace is the right to read the logs of that namespace's workloads. The plugin deletes it, or else the operator after a minute.
+        description: 'A request of `kubectl hanse pods`, `logs` or `events` to one host. The right to create it in a namespace is the right to read the logs of that namespace''s workloads. The plugin deletes it, or else the operator after a minute. In the operator''s namespace and with the label `hanse.dev/question`, it is a question to the leader: only `spec.query` counts, and the response is plain JSON.'
         properties:
           spec:
             description: A request for the pods, logs or Events of a workload in one host.
