@@ -60,7 +60,7 @@ const OBJECTS_OF_A_FOUNDER: [&str; 24] = [
 ];
 
 /// The environment of a founder's container with `ci/found-values.yaml`, without variables that have `valueFrom`.
-const SETTINGS_OF_A_FOUNDER: [(&str, &str); 27] = [
+const SETTINGS_OF_A_FOUNDER: [(&str, &str); 26] = [
     ("HANSE_ADMIN_LISTEN", "0.0.0.0:7444"),
     ("HANSE_CAPACITY", "Measured"),
     ("HANSE_DATA_DIR", "/var/lib/hanse"),
@@ -96,7 +96,6 @@ const SETTINGS_OF_A_FOUNDER: [(&str, &str); 27] = [
     ("HANSE_REGION", "fsn1"),
     ("HANSE_SHARED_NAME", "hanse-member"),
     ("HANSE_WORKLOAD_ROLE", "hanse-system:hanse:workloads"),
-    ("RUST_LOG", ""),
 ];
 
 fn chart() -> PathBuf {

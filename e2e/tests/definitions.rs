@@ -139,6 +139,8 @@ async fn apply_examples_of_the_manual(fleet: &mut Fleet) -> Result<()> {
     let chart = workspace::root().join("charts/hanse");
     let examples = workspace::yaml_in_docs()?;
     ensure!(examples.len() > 20, "only {} examples", examples.len());
+    let namespace = "apiVersion: v1\nkind: Namespace\nmetadata: {name: hanse-system}";
+    fleet.apply_yaml("lubeck", namespace).await?;
     for example in examples {
         fs::write(&file, &example)?;
         if example.starts_with("# values.yaml") {
