@@ -62,10 +62,21 @@ pub(super) async fn start(stores: &[Store]) -> Result<RealFleet> {
             ))
             .await?;
     }
+    if stores.iter().any(|store| store.name == ORDERS.name) {
+        await_database_operators(&fleet).await?;
+    }
     for store in stores {
         fleet.machine(HOME)?.apply(&example(*store)).await?;
     }
     Ok(fleet)
+}
+
+/// The operator of `CloudNativePG` serves its webhook only once the kubelet has mounted its new certificate, which can take two minutes. A
+/// member that refuses the database for one minute is left out for ten.
+pub(super) async fn await_database_operators(fleet: &RealFleet) -> Result<()> {
+    let wait = "kubectl -n cnpg-system rollout status deployment --timeout=3m";
+    try_join_all(fleet.machines.iter().map(|machine| machine.shell(wait))).await?;
+    Ok(())
 }
 
 async fn install_operator(machine: &Machine, directory: &Path) -> Result<()> {

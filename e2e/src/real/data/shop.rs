@@ -85,6 +85,7 @@ async fn install_example(fleet: &RealFleet) -> Result<[Process; 2]> {
     }
     let resolver = fleet.delegate_zone().await?;
     install::await_gateways(fleet, &format!("--resolver {RESOLVER}")).await?;
+    setup::await_database_operators(fleet).await?;
     let apply = install::block(README, "workloads.yaml")?;
     fleet.machine(HOME)?.shell(apply).await?;
     Ok(resolver)
