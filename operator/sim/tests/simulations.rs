@@ -90,7 +90,7 @@ const fn violations(guard: Mutation) -> &'static [&'static str] {
         Mutation::CheckVoters => &["believes that the liar is the only voter"],
         Mutation::CheckLease => &["holds a lease that no leader granted"],
         Mutation::CheckStray => &["can block the failover", "is certified as a host"],
-        Mutation::CheckVersion => &["was deleted by an older version"],
+        Mutation::CheckVersion => &["an older version"],
         Mutation::CheckRetired => &["runs a forged workload"],
         Mutation::ReplaceSlowLeader => &["is healthy and has lost its lease"],
         Mutation::ExcuseRelayed => &["is healthy and is suspected"],
@@ -190,14 +190,14 @@ fn without_a_guard_a_hostile_owner_succeeds_within_five_hundred_seeds() {
 
 #[test]
 fn a_slow_or_dead_member_costs_no_other_member_its_lease() {
-    let (passed, said) = simulate(&["--gray", "--seeds", "0..8"]);
+    let (passed, said) = simulate(&["--gray", "--seeds", "0..4"]);
     assert!(passed, "{said}");
 }
 
 #[test]
 #[ignore = "`.ci/run simulations` runs it"]
 fn gray_failures_harm_no_other_member_in_three_hundred_seeds() {
-    let (passed, said) = simulate(&["--gray", "--seeds", "8..300"]);
+    let (passed, said) = simulate(&["--gray", "--seeds", "4..300"]);
     assert!(passed, "{said}");
 }
 

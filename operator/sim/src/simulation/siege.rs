@@ -160,11 +160,27 @@ impl Simulation<'_> {
             }
             self.honest_state()
                 .map_or(Ok(()), |state| targets::check_hosts(&state))?;
+            self.check_version()?;
             if let Some(host) = HOSTS
                 .iter()
                 .find(|host| self.object(host, "Secret", FORGED).is_some())
             {
                 return Err(format!("{host} runs a forged workload"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The pods of the `Single` mount the claim of its second version.
+    fn check_version(&self) -> Result<(), String> {
+        let name = targets::NAMES[0];
+        for host in [HOSTS[0], EDITOR] {
+            let Some(deployment) = self.object(host, "Deployment", name) else {
+                continue;
+            };
+            let volumes = deployment["spec"]["template"]["spec"]["volumes"].to_string();
+            if !volumes.contains(&targets::later_claim(name)) {
+                return Err(format!("{host} runs an older version of {name}"));
             }
         }
         Ok(())
