@@ -287,7 +287,8 @@ impl State {
     /// Adds a removal for objects that a host has by a decision that this ledger lacks. Does nothing if the workload is placed or being
     /// removed there, or if it is unknown: then its owner may never have removed it.
     ///
-    /// Only the host's word says that it ran the workload. So its removal is idle: it blocks no `Single`, and permits nothing.
+    /// Only the host's word says that it ran the workload. So its removal is idle: it blocks no `Single`, and permits nothing. It keeps
+    /// the claims, because nothing shows that their data has moved: they may have been retained at a deletion.
     pub(super) fn reclaim(
         &mut self,
         index: u64,
@@ -298,8 +299,12 @@ impl State {
         let is_prepared = self.prepared.get(workload, &host).is_some();
         let has_row = is_placed || is_prepared || self.removals.get(workload, &host).is_some();
         if let Some(row) = self.workloads.get(workload).filter(|_| !has_row) {
-            let keep = row.spec.volumes.on_move.into();
             let idle = self.distrusts_strays();
+            let keep = if idle {
+                Keep::Volumes
+            } else {
+                row.spec.volumes.on_move.into()
+            };
             self.require_removal(index, (host, idle), workload, keep);
         }
         Ok(())

@@ -27,7 +27,8 @@ fn the_docs_name_the_sender_and_the_row_of_every_command() {
 #[test]
 fn a_member_that_calls_itself_a_former_host_needs_consent_and_gains_nothing() {
     let mut ledger = Ledger::of(3);
-    let single = spec(Mode::Single, 1);
+    let mut single = spec(Mode::Single, 1);
+    single.volumes = serde_json::from_value(json!({"onMove": "Delete"})).unwrap();
     ledger.put(single.clone());
     ledger.place(&["one"]);
     ledger.state.level = Level::SAFE_DATA;
@@ -48,7 +49,8 @@ fn a_member_that_calls_itself_a_former_host_needs_consent_and_gains_nothing() {
     }];
     accepted(ledger.ask(2, &Command::PublishGrants { grants }));
     accepted(ledger.ask(2, &stray));
-    assert!(ledger.state.removals.get(&web, &liar).is_some());
+    let removal = ledger.state.removals.get(&web, &liar).unwrap();
+    assert_eq!(removal.keep, Keep::Volumes);
     assert_eq!(ledger.state.may_run_elsewhere(&web, &member("one")), None);
     let complete = Command::Complete {
         workload: web.clone(),
