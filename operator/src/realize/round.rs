@@ -128,6 +128,30 @@ impl Host {
         certified != Err(Uncertified::Unanswered)
     }
 
+    /// Reports a placement that failed its verification.
+    fn refuse(&self, key: &WorkloadKey, placement: &AssignedPlacement, refusal: &Refusal) -> Next {
+        self.report_refused(key, placement, &refusal.to_string());
+        // A key or a certificate may come without a change of the placement.
+        let may_pass = matches!(
+            refusal,
+            Refusal::Sealed(SealError::NoKey) | Refusal::Unvouched { .. }
+        );
+        if may_pass { Next::Retry } else { Next::Done }
+    }
+
+    /// Whether the version needs no certificate, or has it. An edit can overtake an honest leader's slice too, so `false` is no refusal.
+    async fn may_apply_version(&self, slice: &Slice, verified: &Verified<'_>) -> bool {
+        if !verified.needs_current_version() {
+            return true;
+        }
+        let (key, proof) = (verified.key(), &verified.placement().proof);
+        let certified = self.authors.certify_command(slice, key, proof).await;
+        if let Err(why) = certified {
+            debug!(workload = %key, %why, "a version waits until it is certified as the current version");
+        }
+        certified.is_ok()
+    }
+
     /// Realizes one placement in five steps.
     async fn realize(
         &self,
@@ -149,24 +173,9 @@ impl Host {
         };
         let mut verified = match verify(dereferenced) {
             Ok(verified) => verified,
-            Err(refusal) => {
-                self.report_refused(key, placement, &refusal.to_string());
-                // A key or a certificate may come without a change of the placement.
-                let may_pass = matches!(
-                    refusal,
-                    Refusal::Sealed(SealError::NoKey) | Refusal::Unvouched { .. }
-                );
-                return if may_pass { Next::Retry } else { Next::Done };
-            }
+            Err(refusal) => return self.refuse(key, placement, &refusal),
         };
-        // An honest leader's slice may be overtaken by an edit too, so this is no refusal.
-        if verified.needs_current_version()
-            && let Err(why) = self
-                .authors
-                .certify_command(slice, key, &placement.proof)
-                .await
-        {
-            debug!(workload = %key, %why, "a version waits until it is certified as the current version");
+        if !self.may_apply_version(slice, &verified).await {
             return Next::Retry;
         }
         if verified.stops_with_lease() && !self.holds_lease() {
