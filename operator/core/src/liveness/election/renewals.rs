@@ -28,7 +28,7 @@ pub struct Renewals {
     /// The term of the leader, and when this voter began to follow it.
     term: u64,
     followed: Duration,
-    /// Since when the leader owes a renewal. `None` while another voter relays for the member, because that voter may be the slow part.
+    /// The time from which the leader owes a renewal. `None` while another voter relays for the member, because that voter may be the slow part.
     owed_since: Option<Duration>,
     /// The timings of the last renewal in this term.
     timings: Option<Timings>,
