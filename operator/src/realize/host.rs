@@ -160,11 +160,16 @@ impl Host {
                 .map(Mutex::new)
         };
         let unlisted = self.unlisted.get_or_try_init(find).await?;
-        let found = unlisted.lock().remove(key);
-        if let Some(found) = &found {
-            self.inventories.lock().insert(key.clone(), found.clone());
+        // These may be objects that a confirmed removal has retained. Among the inventories they would look like a stray.
+        Ok(unlisted.lock().get(key).cloned())
+    }
+
+    /// Forgets the objects of a workload whose removal is complete.
+    pub(super) fn forget_inventory(&self, key: &WorkloadKey) {
+        self.inventories.lock().remove(key);
+        if let Some(unlisted) = self.unlisted.get() {
+            unlisted.lock().remove(key);
         }
-        Ok(found)
     }
 
     /// The objects among `ids` that other workloads of the same tenant want here.

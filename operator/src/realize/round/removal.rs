@@ -203,7 +203,7 @@ impl Host {
         if let Some(made) = inventory.made_namespace.filter(|_| !shared) {
             namespace::remove_unused(&self.cluster, &made).await?;
         }
-        self.inventories.lock().remove(key);
+        self.forget_inventory(key);
         Ok(Vec::new())
     }
 
