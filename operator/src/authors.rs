@@ -147,6 +147,11 @@ impl Authors {
         Ok(())
     }
 
+    /// Forgets the certificate of a workload that leaves this member. The leader could send that version again after the next edit.
+    pub(crate) fn forget(&self, workload: &WorkloadKey) {
+        self.accepted.lock().remove(workload);
+    }
+
     fn accepted(&self, workload: &WorkloadKey, proof: &SignedCommand) -> Option<Accepted> {
         let known = self.accepted.lock().get(workload).copied();
         known.filter(|known| (known.issuer, known.signature) == (proof.issuer, proof.signature))

@@ -74,6 +74,7 @@ impl Host {
             self.certified_removals.lock().remove(key);
             info!(workload = %key, "removed");
         }
+        self.authors.forget(key);
         self.confirm_removal(key, removal.epoch).await
     }
 
