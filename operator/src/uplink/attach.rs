@@ -59,7 +59,7 @@ pub trait LocalVoter: Send + Sync {
     /// Tells this voter that its own owner votes to expel `owner`.
     fn petition(&self, _owner: OwnerName) {}
 
-    /// The leadership, if this voter leads with a quorum or hears its leader.
+    /// The leadership, if this voter leads with a quorum, or hears its leader and may relay to it.
     fn contact(&self) -> Option<Leadership> {
         None
     }
@@ -72,6 +72,7 @@ pub trait LocalVoter: Send + Sync {
 }
 
 /// The voter at the other end of a stream.
+#[derive(Clone)]
 pub(super) enum Target {
     Own(Arc<dyn LocalVoter>),
     Other(Peer),
@@ -189,15 +190,13 @@ pub(super) struct Attached {
 }
 
 /// Opens a stream to one voter.
-pub(super) async fn attach(
+pub(super) fn attach(
     settings: &UplinkSettings,
     target: &Target,
     newest: Option<&Slice>,
     timings: Timings,
     role: Role,
-) -> Result<Attached, StreamEnd> {
-    let (up, up_rx) = mpsc::channel(BUFFER);
-    let up = UpStream(up);
+) -> impl Future<Output = Result<Attached, StreamEnd>> + use<> {
     let hello = {
         let membership = settings.membership.borrow();
         Hello {
@@ -209,9 +208,21 @@ pub(super) async fn attach(
             known: known(newest, membership.succession),
         }
     };
+    let peers = settings.peers.clone();
+    greet(peers, target.clone(), hello, timings.answer_within())
+}
+
+/// Sends Hello and waits for Welcome.
+async fn greet(
+    peers: Arc<Peers>,
+    target: Target,
+    hello: Hello,
+    within: Duration,
+) -> Result<Attached, StreamEnd> {
+    let (up, up_rx) = mpsc::channel(BUFFER);
+    let up = UpStream(up);
     up.send(up::Message::Hello(hello))?;
-    let within = timings.answer_within();
-    let opening = connect(settings, target, ReceiverStream::new(up_rx));
+    let opening = connect(&peers, &target, ReceiverStream::new(up_rx));
     let mut down = timeout(within, opening)
         .await
         .map_err(|_| StreamEnd::Silent(within))??;
@@ -239,7 +250,7 @@ fn known(newest: Option<&Slice>, succession: Option<Succession>) -> Vec<u8> {
 }
 
 async fn connect(
-    settings: &UplinkSettings,
+    peers: &Peers,
     target: &Target,
     up: ReceiverStream<Up>,
 ) -> Result<DownStream, StreamEnd> {
@@ -247,7 +258,7 @@ async fn connect(
         Target::Own(own) => return Ok(own.attach(up)),
         Target::Other(voter) => voter,
     };
-    let response = FederationClient::new(settings.peers.channel(voter))
+    let response = FederationClient::new(peers.channel(voter))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .attach(up)
         .await

@@ -38,7 +38,8 @@ impl Refusals {
         }
     }
 
-    /// Whether every voter that answers says that this member was revoked. All are asked in turn, so one that lies is not enough.
+    /// Whether this member was told that it is revoked as often as there can be voters. They are asked in turn, and a single stream that
+    /// opens resets the count.
     pub(super) fn show_revocation(&self) -> bool {
         self.revocations >= MAX_VOTERS
     }

@@ -27,7 +27,7 @@ struct OwnFailure {
 pub(super) struct Route {
     /// The position in the list of the own voter, if there is one, and the other voters.
     turn: usize,
-    /// The voters that may have caused a silence since the last acknowledgement.
+    /// The voters that may have caused a failure since a stream last worked.
     suspects: BTreeSet<PublicKey>,
     own_failure: Option<OwnFailure>,
 }
@@ -41,6 +41,13 @@ impl Route {
     ) -> Option<Target> {
         if own.as_deref().is_some_and(|own| self.prefers(own)) {
             self.turn = 0;
+        }
+        // The own voter alone would be asked again and again, also while it knows no leader.
+        if voters
+            .iter()
+            .all(|voter| self.suspects.contains(&voter.key))
+        {
+            self.forgive();
         }
         let others = voters.into_iter().map(Target::Other);
         let targets: Vec<Target> = own.map(Target::Own).into_iter().chain(others).collect();
@@ -81,15 +88,19 @@ impl Route {
         }
     }
 
-    /// The stream through `target` fell silent, because of that voter or of the `leader`.
-    pub(super) fn suspect(&mut self, target: &Target, leader: Option<PublicKey>) {
+    /// The leader may have caused a silence, or was just replaced, perhaps because it is slow.
+    pub(super) fn suspect_leader(&mut self, leader: Option<PublicKey>) {
         self.suspects.extend(leader);
+    }
+
+    /// The voter of `target` may have caused the failure of a stream.
+    pub(super) fn suspect(&mut self, target: &Target) {
         if let Target::Other(voter) = target {
             self.suspects.insert(voter.key);
         }
     }
 
-    /// A heartbeat was acknowledged, or the lease has ended: every voter is worth an attempt again.
+    /// A stream works, or the lease has ended: every voter is worth an attempt again.
     pub(super) fn forgive(&mut self) {
         self.suspects.clear();
     }
@@ -97,7 +108,11 @@ impl Route {
 
 #[cfg(test)]
 mod tests {
+    use futures::{FutureExt as _, StreamExt as _, future::BoxFuture};
+    use tokio_stream::wrappers::ReceiverStream;
+
     use super::*;
+    use crate::{peer::proto::federation::Up, uplink::attach::DownStream};
 
     fn next(route: &mut Route) -> (u8, Target) {
         let voter = |number| Peer {
@@ -115,14 +130,46 @@ mod tests {
         let mut route = Route::default();
         let (first, relay) = next(&mut route);
         route.failed(&relay, true);
-        route.suspect(&relay, Some(PublicKey([2; 32])));
+        route.suspect(&relay);
+        route.suspect_leader(Some(PublicKey([2; 32])));
         let (second, third_voter) = next(&mut route);
         route.failed(&third_voter, false);
         let (again, third_voter) = next(&mut route);
         route.failed(&third_voter, false);
-        route.suspect(&third_voter, None);
+        route.suspect(&third_voter);
         let (last, _) = next(&mut route);
         assert_eq!([first, second, again, last], [1, 3, 3, 1]);
         assert!(route.choose(None, Vec::new()).is_none());
+    }
+
+    /// An own voter that knows no leader.
+    struct Leaderless;
+
+    impl LocalVoter for Leaderless {
+        fn attach(&self, _up: ReceiverStream<Up>) -> DownStream {
+            futures::stream::empty().boxed()
+        }
+
+        fn another_leads(&self) -> BoxFuture<'static, ()> {
+            futures::future::pending().boxed()
+        }
+
+        fn election_timeout(&self) -> Option<Duration> {
+            None
+        }
+    }
+
+    #[test]
+    fn a_suspected_voter_is_tried_again_if_only_the_own_voter_is_left() {
+        let other = Peer {
+            address: String::new(),
+            key: PublicKey([1; 32]),
+        };
+        let own: Arc<dyn LocalVoter> = Arc::new(Leaderless);
+        let mut route = Route::default();
+        route.suspect(&Target::Other(other.clone()));
+        route.failed(&Target::Own(own.clone()), false);
+        let next = route.choose(Some(own), vec![other]);
+        assert!(matches!(next, Some(Target::Other(_))));
     }
 }

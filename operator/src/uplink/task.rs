@@ -1,6 +1,6 @@
 //! The one task that keeps a stream to a voter: attach, send and receive until the stream ends, attach again.
 
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::{
     StreamExt,
@@ -110,6 +110,7 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
         next_beat: 0,
         suspends: Suspends::new(settings.boot.since.clone()),
         route: Route::default(),
+        silent: None,
         named: Vec::new(),
         refusals: Refusals::default(),
         settings,
@@ -141,6 +142,8 @@ struct Task {
     next_beat: u64,
     suspends: Suspends,
     route: Route,
+    /// The stream that fell silent, until another stream is open. A slow leader may answer it sooner than it opens a new stream.
+    silent: Option<Conversation>,
     /// The voters that the last refusal named, until a stream is open.
     named: Vec<Peer>,
     /// Why it was not attached since it last was.
@@ -149,7 +152,9 @@ struct Task {
 
 /// The state of the open stream.
 struct Conversation {
+    target: Target,
     up: UpStream,
+    down: DownStream,
     beat: Interval,
     /// The reports that were sent on this stream.
     reported: Reports,
@@ -160,8 +165,17 @@ struct Conversation {
     /// Ends when this member's own voter knows that another one leads; never if there is none.
     another_leads: BoxFuture<'static, ()>,
     role: Role,
+}
+
+impl Conversation {
+    fn is_silent(&self, timings: Timings) -> bool {
+        self.last_answer.elapsed() > timings.acknowledged_within()
+    }
+
     /// Whether the stream goes through this member's own voter.
-    is_own: bool,
+    fn is_own(&self) -> bool {
+        matches!(self.target, Target::Own(_))
+    }
 }
 
 impl Task {
@@ -196,7 +210,8 @@ impl Task {
             } else {
                 self.timings.retry_after()
             };
-            if stop.run_until_cancelled(sleep(pause)).await.is_none() {
+            let pausing = self.keep_silent_stream(sleep(pause));
+            if stop.run_until_cancelled(pausing).await.is_none() {
                 return;
             }
         }
@@ -204,50 +219,108 @@ impl Task {
 
     async fn attach_once(&mut self) -> StreamEnd {
         self.notice_suspend();
+        let mut open = match self.next_stream().await {
+            Ok(open) => open,
+            Err(end) => return end,
+        };
+        let end = loop {
+            if let Err(end) = self.step(&mut open).await {
+                break end;
+            }
+        };
+        self.note_end(&open.target, &end, open.is_answered);
+        if let StreamEnd::Silent(_) = end {
+            self.silent = Some(open);
+        }
+        end
+    }
+
+    /// The silent stream if it answers again, or else a new stream through the next voter.
+    async fn next_stream(&mut self) -> Result<Conversation, StreamEnd> {
+        if let Some(open) = self.silent.take_if(|open| !open.is_silent(self.timings)) {
+            let has_slice = self.feed.has_slice_of_stream();
+            self.standing.set_told_as(has_slice.then_some(open.role));
+            return Ok(open);
+        }
         let newest = self.feed.newest();
         let voters = voters(&self.settings, newest.as_deref(), &self.named);
         if !self.lease.holds(self.now()) {
             self.route.forgive();
         }
         let own = self.settings.local.borrow().clone();
-        let Some(target) = self.route.choose(own, voters) else {
-            return StreamEnd::NoVoter;
-        };
-        let lease_ended = self.lease.ends_at();
-        let Err(end) = self.converse(&target).await;
-        if !end.is_intended() {
-            let was_answered = self.lease.ends_at() != lease_ended;
-            self.route.failed(&target, was_answered);
-        }
-        if let StreamEnd::Silent(_) = end {
+        let target = self.route.choose(own, voters).ok_or(StreamEnd::NoVoter)?;
+        let role = *self.settings.role.borrow_and_update();
+        self.silent.take_if(|open| open.role != role);
+        let opened = self.open(&target, role).await;
+        let begun = opened.and_then(|attached| self.begin(attached, target.clone(), role));
+        begun.inspect_err(|end| self.note_end(&target, end, false))
+    }
+
+    /// Tells the route that a stream through `target` has ended, or could not be opened.
+    fn note_end(&mut self, target: &Target, end: &StreamEnd, was_answered: bool) {
+        if let StreamEnd::Silent(_) | StreamEnd::AnotherLeads = end {
             let newest = self.feed.newest();
             let leader =
                 newest.and_then(|slice| Some(slice.members.get(&slice.federation.leader)?.key));
-            self.route.suspect(&target, leader);
+            self.route.suspect_leader(leader);
         }
-        end
+        if end.is_intended() {
+            return;
+        }
+        self.route.failed(target, was_answered);
+        if was_answered || matches!(end, StreamEnd::Silent(_)) {
+            self.route.suspect(target);
+        }
+    }
+
+    /// Waits for `future`. Meanwhile the silent stream is read, and carries heartbeats once it answers again: the leader must not go on
+    /// hearing a member that cannot hear the leader.
+    async fn keep_silent_stream<T>(&mut self, future: impl Future<Output = T>) -> T {
+        let mut future = pin!(future);
+        while let Some(mut open) = self.silent.take() {
+            let stepped = tokio::select! {
+                biased;
+                output = &mut future => {
+                    self.silent = Some(open);
+                    return output;
+                }
+                _ = open.beat.tick() => if open.is_silent(self.timings) { Ok(()) } else { self.send_heartbeat(&open.up) },
+                message = open.down.next() => self.receive(&mut open, message),
+            };
+            self.silent = stepped.is_ok().then_some(open);
+        }
+        future.await
     }
 
     /// Opens a stream, unless this member's own voter learns of another leader first.
     async fn open(&mut self, target: &Target, role: Role) -> Result<Attached, StreamEnd> {
         let (newest, another_leads) = (self.feed.newest(), self.another_leads());
+        let opening = attach(
+            &self.settings,
+            target,
+            newest.as_deref(),
+            self.timings,
+            role,
+        );
         tokio::select! {
             biased;
             () = another_leads => {}
-            opened = attach(&self.settings, target, newest.as_deref(), self.timings, role) => return opened,
+            opened = self.keep_silent_stream(opening) => return opened,
         }
         self.route.restart();
         Err(StreamEnd::AnotherLeads)
     }
 
-    async fn converse(&mut self, target: &Target) -> Result<std::convert::Infallible, StreamEnd> {
-        let role = *self.settings.role.borrow_and_update();
-        let attached = self.open(target, role).await?;
-        let Attached {
-            up,
-            mut down,
-            welcome,
-        } = attached;
+    /// Makes a stream that has just been opened this member's only stream.
+    fn begin(
+        &mut self,
+        attached: Attached,
+        target: Target,
+        role: Role,
+    ) -> Result<Conversation, StreamEnd> {
+        self.silent = None;
+        self.standing.set_told_as(None);
+        let Attached { up, down, welcome } = attached;
         let own = self.settings.membership.borrow().clone();
         let key = self
             .settings
@@ -272,30 +345,24 @@ impl Task {
         self.reports.mark_changed();
         let timings = usable(welcome.lease_ms, welcome.heartbeat_ms)?;
         self.follow(timings);
-        let mut open = Conversation {
+        Ok(Conversation {
+            target,
             up,
+            down,
             beat: beat(self.timings),
             reported: Reports::default(),
             last_answer: Instant::now(),
             is_answered: false,
             another_leads: self.another_leads(),
             role,
-            is_own: matches!(target, Target::Own(_)),
-        };
-        loop {
-            self.step(&mut open, &mut down).await?;
-        }
+        })
     }
 
     /// Handles the next event of the open stream.
-    async fn step(
-        &mut self,
-        open: &mut Conversation,
-        down: &mut DownStream,
-    ) -> Result<(), StreamEnd> {
+    async fn step(&mut self, open: &mut Conversation) -> Result<(), StreamEnd> {
         tokio::select! {
-            _ = open.beat.tick() => self.send_heartbeat(open),
-            message = down.next() => self.receive(open, message),
+            _ = open.beat.tick() => self.check_stream(open).and_then(|()| self.send_heartbeat(&open.up)),
+            message = open.down.next() => self.receive(open, message),
             Ok(()) = self.settings.role.changed() => Err(StreamEnd::Role(*self.settings.role.borrow())),
             Ok(()) = self.settings.local.changed() => {
                 open.another_leads = self.another_leads();
@@ -337,22 +404,30 @@ impl Task {
         self.started.elapsed()
     }
 
-    fn send_heartbeat(&mut self, open: &mut Conversation) -> Result<(), StreamEnd> {
-        self.notice_suspend();
-        let within = self.timings.acknowledged_within();
-        if open.last_answer.elapsed() > within {
-            return Err(StreamEnd::Silent(within));
+    /// Fails if the stream is silent, or if this member's own voter can take it.
+    fn check_stream(&mut self, open: &Conversation) -> Result<(), StreamEnd> {
+        if open.is_silent(self.timings) {
+            return Err(StreamEnd::Silent(self.timings.acknowledged_within()));
         }
+        if !open.is_answered {
+            return Ok(());
+        }
+        self.route.forgive();
         let own = self.settings.local.borrow().clone();
-        if open.is_answered && !open.is_own && own.is_some_and(|own| self.route.prefers(&*own)) {
+        if !open.is_own() && own.is_some_and(|own| self.route.prefers(&*own)) {
             return Err(StreamEnd::OwnVoter);
         }
+        Ok(())
+    }
+
+    fn send_heartbeat(&mut self, up: &UpStream) -> Result<(), StreamEnd> {
+        self.notice_suspend();
         self.next_beat += 1;
         let number = self.next_beat;
         self.lease.sent(number, self.now());
         let unanswered = self.settings.answers.as_ref().map(Answers::elapsed);
         let unanswered_seconds = unanswered.map_or(0, |it| it.as_secs());
-        open.up.send(up::Message::Heartbeat(Heartbeat {
+        up.send(up::Message::Heartbeat(Heartbeat {
             number,
             challenge: self.leader.challenge(number),
             unanswered_seconds: u32::try_from(unanswered_seconds).unwrap_or(u32::MAX),
@@ -446,12 +521,11 @@ impl Task {
             let round_trip = self.now().saturating_sub(sent);
             self.settings.metrics.observe_heartbeat(round_trip);
             match &voter {
-                Some(own) if open.is_own => own.renewed(round_trip, timings),
+                Some(own) if open.is_own() => own.renewed(round_trip, timings),
                 Some(own) => own.renewed_elsewhere(timings),
                 None => {}
             }
         }
-        self.route.forgive();
         if self.timings.heartbeat_ms != timings.heartbeat_ms {
             open.beat = beat(timings);
         }

@@ -373,6 +373,9 @@ impl LocalVoter for OwnVoter {
     }
 
     fn contact(&self) -> Option<Leadership> {
+        // The leader would refuse the stream of a replica that has no vote yet.
+        let key = self.0.key();
+        self.0.ledger().read(|state| may_relay(state, &key)).ok()?;
         self.0.ledger().contact()
     }
 
