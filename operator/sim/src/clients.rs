@@ -148,9 +148,11 @@ pub async fn run_kubectl(member: &SimulatedMember) {
     .await;
     let random = &member.orders;
     let longest = if member.is_quiet { 120_000 } else { 10_000 };
+    // A member that rotates its key loses its connections, which is a second fault beside a gray failure.
+    let may_rotate = !member.scene.with(|seen| seen.is_gray);
     while member.scene.pause(random.millis(500, longest)).await {
         // A request that is refused is not repeated.
-        let _ = kubectl.write_something(random).await;
+        let _ = kubectl.write_something(random, may_rotate).await;
     }
     insist(async || kubectl.schedule(Scheduling::Enabled).await).await;
 }
@@ -226,7 +228,7 @@ impl Kubectl {
         }
     }
 
-    async fn write_something(&self, random: &Seeded) -> kube::Result<()> {
+    async fn write_something(&self, random: &Seeded, may_rotate: bool) -> kube::Result<()> {
         let scheduling = [
             Scheduling::Enabled,
             Scheduling::Cordoned,
@@ -234,7 +236,7 @@ impl Kubectl {
         ];
         let name = random.pick(&["single-k", "divided-k", "duplicated-k"]);
         match random.between(0, 10) {
-            9 if random.chance(50) => self.rotate_key().await,
+            9 if random.chance(50) && may_rotate => self.rotate_key().await,
             0..=2 => self.schedule(*random.pick(&scheduling)).await,
             3..=4 if mode_named(name) != Mode::Single => self.delete(name).await,
             _ => self.put(name, random).await,

@@ -248,6 +248,7 @@ impl SimulatedMember {
         let is_siege = self.scene.with(|seen| seen.siege.is_some());
         // With a fifth seat, a siege would have five voters.
         let has_seat = !(self.is_standby() || is_siege && self.name == NAMES[4]);
+        let is_short = !self.scene.with(|seen| seen.is_gray);
         Settings {
             name: self.name.parse().expect("a name of a simulated member"),
             owner: self.owner.parse().expect("a name of a simulated owner"),
@@ -262,9 +263,10 @@ impl SimulatedMember {
             admin_listen: "0.0.0.0:7444".into(),
             entry,
             attributes: self.attributes.clone(),
+            // An election takes the same time with every lease, so gray failures are tried with the default timings.
             timings: AskedTimings {
-                lease: Some(LEASE),
-                heartbeat: Some(Duration::from_millis(300)),
+                lease: is_short.then_some(LEASE),
+                heartbeat: is_short.then_some(Duration::from_millis(300)),
             },
             groups: Groups::default(),
             capacity: CapacityPolicy::default(),

@@ -190,14 +190,14 @@ fn without_a_guard_a_hostile_owner_succeeds_within_five_hundred_seeds() {
 
 #[test]
 fn a_slow_or_dead_member_costs_no_other_member_its_lease() {
-    let (passed, said) = simulate(&["--gray", "--seeds", "0..4"]);
+    let (passed, said) = simulate(&["--gray", "--seeds", "0..8"]);
     assert!(passed, "{said}");
 }
 
 #[test]
 #[ignore = "`.ci/run simulations` runs it"]
 fn gray_failures_harm_no_other_member_in_three_hundred_seeds() {
-    let (passed, said) = simulate(&["--gray", "--seeds", "4..300"]);
+    let (passed, said) = simulate(&["--gray", "--seeds", "8..300"]);
     assert!(passed, "{said}");
 }
 

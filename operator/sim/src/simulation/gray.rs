@@ -57,7 +57,6 @@ impl Simulation<'_> {
         tracing::info!(at = ?self.sim.elapsed(), ?victim, ?ailment, ?delay, leader, "gray failure");
         self.happened += 1;
         self.scene.with(|seen| {
-            // A member that rotates its key may be suspected for a moment, with or without a death.
             seen.calm = ailment == Ailment::Death;
             seen.starved =
                 matches!(ailment, Ailment::Tasks | Ailment::Disk).then(|| victim[0].clone());
@@ -80,7 +79,11 @@ impl Simulation<'_> {
     fn afflict(&mut self, victim: &Machines, ailment: Ailment, delay: Duration) {
         match ailment {
             Ailment::Links => self.set_latency(victim, delay),
-            Ailment::Death => self.happen(&Fault::CutPower(victim[0].clone())),
+            Ailment::Death => {
+                // A machine without power does not close its connections.
+                self.isolate(&victim[0]);
+                self.happen(&Fault::CutPower(victim[0].clone()));
+            }
             Ailment::Disk => _ = self.operators[&victim[0]].disk.take_syncs(),
             Ailment::Tasks => {}
         }
@@ -89,7 +92,10 @@ impl Simulation<'_> {
     fn cure(&mut self, victim: &Machines, ailment: Ailment) {
         match ailment {
             Ailment::Links => self.set_latency(victim, LATENCY),
-            Ailment::Death => self.happen(&Fault::PowerOn(victim[0].clone())),
+            Ailment::Death => {
+                self.happen(&Fault::Reconnect);
+                self.happen(&Fault::PowerOn(victim[0].clone()));
+            }
             Ailment::Tasks | Ailment::Disk => {}
         }
     }

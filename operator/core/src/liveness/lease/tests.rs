@@ -71,6 +71,27 @@ fn a_new_leader_gives_everyone_a_whole_lease_and_the_election() {
 }
 
 #[test]
+fn a_member_gets_time_to_replace_its_relay_only_if_the_relay_is_silent_too() {
+    let relay: MemberName = "eu-2".parse().unwrap();
+    let suspected_after = |relay_lives: bool| {
+        let mut lessor = leading(held(3));
+        lessor.awake(seconds(101));
+        lessor.heard(&name(), held(3), Role::Active, seconds(101));
+        lessor.relayed(&name(), &relay, seconds(101));
+        (0..5_000).step_by(100).find(|millis| {
+            let now = seconds(101) + Duration::from_millis(*millis);
+            if relay_lives {
+                lessor.relayed(&relay, &relay, now);
+            }
+            lessor.silent(now).contains(&name())
+        })
+    };
+    let (alone, with_relay) = (suspected_after(true), suspected_after(false));
+    assert!(alone.is_some_and(|millis| millis <= 1_500), "{alone:?}");
+    assert_eq!(with_relay, alone.map(|millis| millis + 2_000));
+}
+
+#[test]
 fn a_new_leader_suspects_who_led_before_and_gives_the_others_time_to_attach() {
     let mut state = state(held(3));
     let other: MemberName = "eu-2".parse().unwrap();
