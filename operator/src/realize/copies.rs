@@ -26,6 +26,9 @@ const REPORT_EVERY: Duration = Duration::from_secs(5);
 /// Polls that fail in a row before the report says so: a pod may just be restarting.
 const FAILURES_TO_REPORT: u32 = 3;
 
+/// A handover waits for the copy that is under way and for a last copy. These two and the copy before them may each take `maxLoss`.
+const HANDOVER_COPIES: u32 = 3;
+
 /// The primaries, sources and followers in this member.
 #[derive(Default)]
 pub(super) struct Copies {
@@ -250,11 +253,18 @@ impl Watched {
         }
     }
 
+    /// The age up to which the copy is current. The leader abandons a handover to a copy that is not current.
+    fn current_for(&self) -> Duration {
+        let is_finishing = self.target.probe.copy_now.is_some()
+            && self.target.handover().is_some()
+            && self.copy.problem.is_none();
+        self.target.max_loss * if is_finishing { HANDOVER_COPIES } else { 1 }
+    }
+
     /// Takes the copy's state at `now` into its report, if that is due.
     pub(super) fn report(&mut self, now: Instant) -> bool {
-        self.copy.is_current = self
-            .age_at(now)
-            .is_some_and(|age| age <= self.target.max_loss);
+        let limit = self.current_for();
+        self.copy.is_current = self.age_at(now).is_some_and(|age| age <= limit);
         let (last, at) = &self.reported;
         let state = |copy: &CopyReport| CopyReport {
             as_of_ms: copy.as_of_ms.map(|_| 0),

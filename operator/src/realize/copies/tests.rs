@@ -47,6 +47,20 @@ async fn a_movers_copy_is_complete_only_for_the_handover_that_it_names() {
 }
 
 #[tokio::test]
+async fn a_slow_mover_stays_current_in_a_handover_until_it_fails_or_has_had_time_for_two_copies() {
+    let mut watched = follower(DataDriver::Volumes, Some(Epoch(9)));
+    assert!(poll(&mut watched, 12, aged(40)).is_current);
+    let failing = Sample {
+        problem: Some("the primary is unreachable".to_owned()),
+        ..aged(41)
+    };
+    assert!(!poll(&mut watched, 13, failing).is_current);
+    assert!(!poll(&mut watched, 63, aged(91)).is_current);
+    let mut outside_a_handover = follower(DataDriver::Volumes, None);
+    assert!(!poll(&mut outside_a_handover, 12, aged(40)).is_current);
+}
+
+#[tokio::test]
 async fn a_copy_keeps_its_time_and_falls_behind_when_its_source_is_gone() {
     let mut watched = follower(DataDriver::CloudNativePG, None);
     assert!(poll(&mut watched, 2, aged(1)).is_current);
