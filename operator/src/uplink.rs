@@ -22,8 +22,9 @@
 //!
 //! Guarantees: commands get the issuer's numbers in the order of `propose`, and one is in flight at a time. A command
 //! whose outcome is unknown is sent again, byte for byte, on the next stream; the ledger answers a repetition with the
-//! first outcome. A silent stream stays open until the next stream is open, and is used again if it answers first. The lease counts from *sending* a heartbeat that was acknowledged, so it never ends later than the
+//! first outcome. The lease counts from *sending* a heartbeat that was acknowledged, so it never ends later than the
 //! leader's grant. A slice older than the newest one seen is discarded: it comes from a deposed leader.
+//! A silent stream stays open until the next stream is open, and is used again if it answers first.
 
 mod attach;
 mod certify;
