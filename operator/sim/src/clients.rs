@@ -180,7 +180,9 @@ pub async fn retire_key(member: &SimulatedMember) {
         sleep(LOOK_EVERY).await;
     }
     let kubectl = Kubectl::new(member);
-    insist(async || kubectl.rotate_key().await).await;
+    while !matches!(kubectl.rotate_key().await, Ok(true)) {
+        sleep(LOOK_EVERY).await;
+    }
 }
 
 /// Leaves the federation when this member is not wanted any more: its sponsor cannot revoke a voter of another owner.
@@ -236,7 +238,7 @@ impl Kubectl {
         ];
         let name = random.pick(&["single-k", "divided-k", "duplicated-k"]);
         match random.between(0, 10) {
-            9 if random.chance(50) && may_rotate => self.rotate_key().await,
+            9 if random.chance(50) && may_rotate => self.rotate_key().await.map(drop),
             0..=2 => self.schedule(*random.pick(&scheduling)).await,
             3..=4 if mode_named(name) != Mode::Single => self.delete(name).await,
             _ => self.put(name, random).await,
@@ -257,8 +259,8 @@ impl Kubectl {
         members.patch(name, &self.as_person, &patch).await.map(drop)
     }
 
-    /// As `kubectl hanse rotate-key` does.
-    async fn rotate_key(&self) -> kube::Result<()> {
+    /// As `kubectl hanse rotate-key` does. Returns `false` while the status of the `Member` names no key.
+    async fn rotate_key(&self) -> kube::Result<bool> {
         let members: Api<Member> = Api::all(self.client.clone());
         let key = members
             .get(&self.member)
@@ -271,7 +273,7 @@ impl Kubectl {
         federations
             .patch(names::FEDERATION_NAME, &self.as_person, &patch)
             .await
-            .map(drop)
+            .map(|_| key.is_some())
     }
 
     /// As `kubectl hanse recover` does.
