@@ -253,18 +253,22 @@ impl Watched {
         }
     }
 
-    /// The age up to which the copy is current. The leader abandons a handover to a copy that is not current.
-    fn current_for(&self) -> Duration {
-        let is_finishing = self.target.probe.copy_now.is_some()
+    /// Whether a mover that reports no problem may still be making the last copy of a handover.
+    fn is_finishing_handover(&self, now: Instant) -> bool {
+        let limit = self.target.max_loss * HANDOVER_COPIES;
+        self.target.probe.copy_now.is_some()
             && self.target.handover().is_some()
-            && self.copy.problem.is_none();
-        self.target.max_loss * if is_finishing { HANDOVER_COPIES } else { 1 }
+            && self.copy.problem.is_none()
+            && self.age_at(now).is_some_and(|age| age <= limit)
     }
 
     /// Takes the copy's state at `now` into its report, if that is due.
     pub(super) fn report(&mut self, now: Instant) -> bool {
-        let limit = self.current_for();
-        self.copy.is_current = self.age_at(now).is_some_and(|age| age <= limit);
+        self.copy.is_current = self
+            .age_at(now)
+            .is_some_and(|age| age <= self.target.max_loss);
+        // The leader abandons a handover to a copy that is neither current nor busy.
+        self.copy.is_busy |= !self.copy.is_current && self.is_finishing_handover(now);
         let (last, at) = &self.reported;
         let state = |copy: &CopyReport| CopyReport {
             as_of_ms: copy.as_of_ms.map(|_| 0),

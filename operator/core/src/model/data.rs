@@ -151,7 +151,7 @@ pub struct CopyReport {
     /// Whether its mover refuses the primary's data, because that does not continue its own.
     #[serde(skip_serializing_if = "is_default")]
     pub refuses_primary: bool,
-    /// Whether its last attempt failed only for files that kept changing.
+    /// Whether its last attempt failed only for files that kept changing, or its slow mover is still finishing a handover.
     #[serde(skip_serializing_if = "is_default")]
     pub is_busy: bool,
 }

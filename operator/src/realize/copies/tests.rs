@@ -47,17 +47,18 @@ async fn a_movers_copy_is_complete_only_for_the_handover_that_it_names() {
 }
 
 #[tokio::test]
-async fn a_slow_mover_stays_current_in_a_handover_until_it_fails_or_has_had_time_for_two_copies() {
+async fn a_slow_mover_is_busy_in_a_handover_until_it_fails_or_has_had_time_for_two_copies() {
     let mut watched = follower(DataDriver::Volumes, Some(Epoch(9)));
-    assert!(poll(&mut watched, 12, aged(40)).is_current);
+    let slow = poll(&mut watched, 12, aged(40));
+    assert!(slow.is_busy && !slow.is_current);
     let failing = Sample {
         problem: Some("the primary is unreachable".to_owned()),
         ..aged(41)
     };
-    assert!(!poll(&mut watched, 13, failing).is_current);
-    assert!(!poll(&mut watched, 63, aged(91)).is_current);
+    assert!(!poll(&mut watched, 13, failing).is_busy);
+    assert!(!poll(&mut watched, 63, aged(91)).is_busy);
     let mut outside_a_handover = follower(DataDriver::Volumes, None);
-    assert!(!poll(&mut outside_a_handover, 12, aged(40)).is_current);
+    assert!(!poll(&mut outside_a_handover, 12, aged(40)).is_busy);
 }
 
 #[tokio::test]
