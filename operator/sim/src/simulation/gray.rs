@@ -16,6 +16,9 @@ const SLOW_FOR: Duration = Duration::from_secs(15);
 /// The time in which the last change of voters is committed, and each member moves to its own voter.
 const SETTLES_FOR: Duration = Duration::from_secs(3);
 
+/// The time in which a member finds the only voter that it can reach, and the leader stops suspecting it.
+const MOVES_WITHIN: Duration = Duration::from_secs(20);
+
 /// The latency of a repaired link.
 const LATENCY: Duration = Duration::from_millis(20);
 
@@ -53,6 +56,9 @@ impl Simulation<'_> {
         if ailment != Ailment::Death && self.faults.chance(60) {
             victim = self.beside(&leader);
         }
+        if ailment == Ailment::Death && !victim.contains(&leader) {
+            self.make_relay(&victim)?;
+        }
         let delay = self.faults.millis(50, 1_500);
         tracing::info!(at = ?self.sim.elapsed(), ?victim, ?ailment, ?delay, leader, "gray failure");
         self.happened += 1;
@@ -74,6 +80,27 @@ impl Simulation<'_> {
         }
         self.cure(&victim, ailment);
         self.endure(Vec::new())
+    }
+
+    /// Moves the stream of a member without a vote to the voter of `relay`. Such a member would otherwise stay with the founder, which leads.
+    fn make_relay(&mut self, relay: &Machines) -> Result<(), String> {
+        let states = self.scene.states();
+        let state = states.values().next().ok_or("no replica runs")?;
+        let without_vote = state.members.iter().find(|(_, row)| !state.is_voter(row));
+        let relayed = without_vote.map(|(name, _)| self.beside(name.as_str()));
+        let Some(relayed) = relayed.filter(|machines| machines != relay) else {
+            return Ok(());
+        };
+        self.isolate(&relayed[0]);
+        for machine in &relayed {
+            for other in relay {
+                self.sim.repair(machine.as_str(), other.as_str());
+            }
+        }
+        let moved = self.sim.elapsed() + MOVES_WITHIN;
+        self.step_until("time passes", |run| run.sim.elapsed() >= moved)?;
+        self.happen(&Fault::Reconnect);
+        self.until(RESTS_WITHIN, "at rest", rest::not_at_rest)
     }
 
     fn afflict(&mut self, victim: &Machines, ailment: Ailment, delay: Duration) {
