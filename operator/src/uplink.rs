@@ -11,7 +11,7 @@
 //! - [`route`]: which voter is asked next.
 //! - [`attach`]: how a stream is opened, and why one ends. [`refusals`]: why none could be opened for a while.
 //! - [`commands`]: the member's commands: numbered, signed, one in flight.
-//! - [`questions`]: what it asks, which changes nothing. [`trials`]: what it is asked to try, which changes nothing either.
+//! - [`requests`]: the member's requests to the leader. [`calls`]: the leader's calls to the member. Neither changes anything.
 //! - [`feed`]: the newest slice, assembled from the updates that streams send.
 //! - [`proofs`]: what most voters signed, and whether this member is told the same.
 //! - [`certify`]: facts that most voters confirm. [`leader`]: whether a lease comes from the elected leader. [`seats`]: the voters'
@@ -27,6 +27,7 @@
 //! A silent stream stays open until the next stream is open, and is used again if it answers first.
 
 mod attach;
+mod calls;
 mod certify;
 mod commands;
 mod feed;
@@ -34,23 +35,23 @@ mod handle;
 mod leader;
 mod metrics;
 mod proofs;
-mod questions;
 mod refusals;
 mod remember;
+mod requests;
 mod route;
 mod seats;
 mod standing;
 mod task;
-mod trials;
 
 pub use attach::{LocalVoter, UplinkSettings};
+pub use calls::AskedTrial;
 pub use certify::Uncertified;
 pub use feed::voters_of;
-pub use handle::{AskError, OwnCapacity, Uplink, UplinkGone, UplinkStanding};
 pub(crate) use handle::{INSPECTIONS_AT_ONCE, LOOKUPS_AT_ONCE};
+pub use handle::{OwnCapacity, Uplink, UplinkGone, UplinkStanding};
 pub use metrics::{CommandOutcome, UplinkMetrics};
 pub use proofs::Assurance;
 pub use remember::{kept_checkpoint, remember};
+pub use requests::AskError;
 pub(crate) use seats::keep_seats_certified;
 pub use task::start;
-pub use trials::AskedTrial;

@@ -1,7 +1,5 @@
 //! Has most voters confirm a fact before this member acts on it.
 
-use std::time::Duration;
-
 use hanse_core::{
     certificate::Roster,
     checkpoint::SignedCheckpoint,
@@ -13,16 +11,13 @@ use hanse_core::{
     statement::Statement,
 };
 use rand::RngExt as _;
-use tokio::{sync::oneshot, time::timeout};
+use tokio::time::timeout;
 
-use super::{handle::Uplink, questions::Asked};
+use super::handle::Uplink;
 use crate::{
     invitation::Anchor,
     replicate::{runtime::generator, witness::OwnMember},
 };
-
-/// How long a lookup may take. The leader waits five seconds for the other voters.
-const FOUND_WITHIN: Duration = Duration::from_secs(8);
 
 /// Why a statement has no certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -72,11 +67,9 @@ impl Uplink {
         let asking = async {
             let _turn = self.own.looking_up.acquire().await;
             self.standing().borrow().told_as?;
-            let (answer, answered) = oneshot::channel();
-            self.lookups.send(Asked { question, answer }).await.ok()?;
-            answered.await.ok()
+            self.lookups.exchange(question).await
         };
-        timeout(FOUND_WITHIN, asking).await.ok()?
+        timeout(self.lookups.within, asking).await.ok()?
     }
 
     /// Checks that `statement` holds now for most voters that this member believes. Below [`Level::TRUST`] the leader's word counts.

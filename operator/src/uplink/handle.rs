@@ -11,16 +11,24 @@ use hanse_core::{
     inspection::{Denial, Reply, SignedRequest},
     slice::{Reports, Slice},
     state::{Outcome, Succession},
-    trial::Tried,
+    trial::{Trial, Tried},
     workload::WorkloadSpec,
 };
 use tokio::{
-    sync::{Mutex, Notify, Semaphore, mpsc, oneshot, watch},
-    time::{Instant, timeout},
+    sync::{Notify, Semaphore, mpsc, oneshot, watch},
+    time::Instant,
 };
 
-use super::{attach::LocalVoter, proofs::Assurance, questions::Asked, trials::AskedTrial};
-use crate::{identity::Membership, peer::Peers};
+use super::{
+    attach::LocalVoter,
+    calls::{AskedTrial, Calls, OpenCalls},
+    proofs::Assurance,
+    requests::{AskError, OpenRequests, Requests},
+};
+use crate::{
+    identity::Membership,
+    peer::{Peers, proto::federation::up::Message},
+};
 
 /// Commands waiting to be sent. When the queue is full, `propose` waits: the observers slow down, nothing is dropped.
 const QUEUE: usize = 1_024;
@@ -43,18 +51,8 @@ const INSPECTED_WITHIN: Duration = Duration::from_secs(14);
 /// How long the leader may take to answer: several plans of everything.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(30);
 
-/// Why a question has no answer.
-#[derive(Debug, thiserror::Error)]
-pub enum AskError {
-    #[error("others are being answered: ask again in a few seconds")]
-    Busy,
-    #[error("the stream to the federation ended meanwhile: ask again")]
-    Interrupted,
-    #[error(
-        "no leader answered within {0:?}: ask again when there is a quorum, or when the leader's operator is not older than this one"
-    )]
-    Silent(Duration),
-}
+/// How long a lookup may take. The leader waits five seconds for the other voters.
+const FOUND_WITHIN: Duration = Duration::from_secs(8);
 
 /// The operator is stopping, so the command gets no answer.
 #[derive(Debug, thiserror::Error)]
@@ -88,8 +86,8 @@ pub struct UplinkStanding {
     pub election_timeout: Option<Duration>,
     /// The ledger that a voter offers to follow instead of the one that this member follows.
     pub offered: Option<Succession>,
-    /// As what this operator got a slice on the stream that is open; `None` until then. What is placed by one that it got while it stood by may have been taken away since: the
-    /// operator that acted then has removed it.
+    /// The role in which this operator received a slice on the open stream; `None` before that slice. A slice that was received on standby
+    /// may list placements that the active operator has removed since.
     pub told_as: Option<Role>,
     /// Whether every voter that answers says that this member was revoked.
     pub revoked: bool,
@@ -99,14 +97,12 @@ pub struct UplinkStanding {
 #[derive(Clone)]
 pub struct Uplink {
     proposals: mpsc::Sender<Pending>,
-    questions: mpsc::Sender<Asked<Question, Answer>>,
-    pub(super) lookups: mpsc::Sender<Asked<Lookup, Found>>,
+    questions: Arc<Requests<Question, Answer>>,
+    pub(super) lookups: Arc<Requests<Lookup, Found>>,
+    inspections: Arc<Requests<SignedRequest, Reply>>,
+    trials: Arc<Calls<Trial, Tried>>,
+    to_inspect: Arc<Calls<SignedRequest, Reply>>,
     pub(super) own: Arc<Own>,
-    trials: Arc<Mutex<mpsc::Receiver<AskedTrial>>>,
-    tried: mpsc::Sender<(u64, Tried)>,
-    inspections: mpsc::Sender<Asked<SignedRequest, Reply>>,
-    to_inspect: Arc<Mutex<mpsc::Receiver<AskedTrial<SignedRequest>>>>,
-    inspected: mpsc::Sender<(u64, Reply)>,
     reports: Arc<watch::Sender<Reports>>,
     capacity: Arc<watch::Sender<OwnCapacity>>,
     slice: watch::Receiver<Option<Arc<Slice>>>,
@@ -134,13 +130,7 @@ pub(super) struct Pending {
 /// The other ends of an [`Uplink`]'s channels, for its task.
 pub(super) struct Ends {
     pub(super) pending: mpsc::Receiver<Pending>,
-    pub(super) asked: mpsc::Receiver<Asked<Question, Answer>>,
-    pub(super) lookups: mpsc::Receiver<Asked<Lookup, Found>>,
-    pub(super) trials: mpsc::Sender<AskedTrial>,
-    pub(super) tried: mpsc::Receiver<(u64, Tried)>,
-    pub(super) inspections: mpsc::Receiver<Asked<SignedRequest, Reply>>,
-    pub(super) to_inspect: mpsc::Sender<AskedTrial<SignedRequest>>,
-    pub(super) inspected: mpsc::Receiver<(u64, Reply)>,
+    pub(super) lanes: Lanes,
     pub(super) reports: watch::Receiver<Reports>,
     pub(super) capacity: watch::Receiver<OwnCapacity>,
     pub(super) slice: watch::Sender<Option<Arc<Slice>>>,
@@ -148,17 +138,27 @@ pub(super) struct Ends {
     pub(super) assurance: watch::Sender<Assurance>,
 }
 
+/// The task's ends of the requests and calls that share the stream.
+pub(super) struct Lanes {
+    pub(super) questions: OpenRequests<Question, Answer>,
+    pub(super) lookups: OpenRequests<Lookup, Found>,
+    pub(super) inspections: OpenRequests<SignedRequest, Reply>,
+    pub(super) trials: OpenCalls<Trial, Tried>,
+    pub(super) to_inspect: OpenCalls<SignedRequest, Reply>,
+}
+
 impl Uplink {
     /// An uplink and the channel ends for its task.
     pub(super) fn new(own: Own) -> (Self, Ends) {
-        let (lookups, lookups_rx) = mpsc::channel(LOOKUPS_AT_ONCE);
         let (proposals, pending) = mpsc::channel(QUEUE);
-        let (questions, asked) = mpsc::channel(QUESTIONS);
-        let (trials_tx, trials) = mpsc::channel(TRIALS);
-        let (tried, tried_rx) = mpsc::channel(TRIALS);
-        let (inspections, inspections_rx) = mpsc::channel(INSPECTIONS_AT_ONCE);
-        let (to_inspect_tx, to_inspect) = mpsc::channel(INSPECTIONS_AT_ONCE);
-        let (inspected, inspected_rx) = mpsc::channel(INSPECTIONS_AT_ONCE);
+        let (questions, open_questions) =
+            Requests::new(QUESTIONS, ANSWERED_WITHIN, Message::Question);
+        let (lookups, open_lookups) = Requests::new(LOOKUPS_AT_ONCE, FOUND_WITHIN, Message::Lookup);
+        let (inspections, open_inspections) =
+            Requests::new(INSPECTIONS_AT_ONCE, INSPECTED_WITHIN, Message::Inspection);
+        let (trials, open_trials) = Calls::new(TRIALS, Tried::refused);
+        let (to_inspect, open_to_inspect) =
+            Calls::new(INSPECTIONS_AT_ONCE, |why| Err(Denial::Unavailable(why)));
         let (reports, reports_rx) = watch::channel(Reports::default());
         let (capacity, capacity_rx) = watch::channel(OwnCapacity::default());
         let (slice_tx, slice) = watch::channel(None);
@@ -166,14 +166,12 @@ impl Uplink {
         let (assurance_tx, assurance) = watch::channel(Assurance::default());
         let uplink = Self {
             proposals,
-            questions,
-            lookups,
+            questions: Arc::new(questions),
+            lookups: Arc::new(lookups),
+            inspections: Arc::new(inspections),
+            trials: Arc::new(trials),
+            to_inspect: Arc::new(to_inspect),
             own: Arc::new(own),
-            trials: Arc::new(Mutex::new(trials)),
-            tried,
-            inspections,
-            to_inspect: Arc::new(Mutex::new(to_inspect)),
-            inspected,
             reports: Arc::new(reports),
             capacity: Arc::new(capacity),
             slice,
@@ -182,13 +180,13 @@ impl Uplink {
         };
         let ends = Ends {
             pending,
-            asked,
-            lookups: lookups_rx,
-            trials: trials_tx,
-            tried: tried_rx,
-            inspections: inspections_rx,
-            to_inspect: to_inspect_tx,
-            inspected: inspected_rx,
+            lanes: Lanes {
+                questions: open_questions,
+                lookups: open_lookups,
+                inspections: open_inspections,
+                trials: open_trials,
+                to_inspect: open_to_inspect,
+            },
             reports: reports_rx,
             capacity: capacity_rx,
             slice: slice_tx,
@@ -211,15 +209,7 @@ impl Uplink {
 
     /// Asks the leader. Nothing is changed by it, and a question is sent once.
     pub async fn ask(&self, question: Question) -> Result<Answer, AskError> {
-        let (answer, answered) = oneshot::channel();
-        self.questions
-            .try_send(Asked { question, answer })
-            .map_err(|_| AskError::Busy)?;
-        match timeout(ANSWERED_WITHIN, answered).await {
-            Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(_)) => Err(AskError::Interrupted),
-            Err(_) => Err(AskError::Silent(ANSWERED_WITHIN)),
-        }
+        self.questions.try_ask(question).await
     }
 
     /// A question to the hosts of a workload: what would change if it were put like this.
@@ -233,25 +223,14 @@ impl Uplink {
         }
     }
 
-    /// The next thing that this member is asked to try. One caller at a time gets one.
+    /// The next trial for this member. Each trial goes to one caller.
     pub async fn next_trial(&self) -> AskedTrial {
-        match self.trials.lock().await.recv().await {
-            Some(asked) => asked,
-            None => std::future::pending().await,
-        }
+        self.trials.next().await
     }
 
     /// Sends a request to its host, through the leader.
     pub(crate) async fn inspect(&self, question: SignedRequest) -> Reply {
-        let (answer, answered) = oneshot::channel();
-        let exchange = async {
-            self.inspections
-                .send(Asked { question, answer })
-                .await
-                .ok()?;
-            answered.await.ok()
-        };
-        let reply = timeout(INSPECTED_WITHIN, exchange).await.ok().flatten();
+        let reply = self.inspections.ask(question).await;
         reply.unwrap_or_else(|| {
             Err(Denial::Unavailable(
                 "no leader answered: see `kubectl hanse status`".into(),
@@ -261,22 +240,17 @@ impl Uplink {
 
     /// The next request for this host.
     pub(crate) async fn next_inspection(&self) -> AskedTrial<SignedRequest> {
-        match self.to_inspect.lock().await.recv().await {
-            Some(asked) => asked,
-            None => std::future::pending().await,
-        }
+        self.to_inspect.next().await
     }
 
     /// Answers a request for this host.
     pub(crate) async fn inspected(&self, asked: &AskedTrial<SignedRequest>, reply: Reply) {
-        // It fails only when the operator stops.
-        let _ = self.inspected.send((asked.ticket, reply)).await;
+        self.to_inspect.answer(asked, reply).await;
     }
 
     /// Answers a trial.
     pub async fn tried(&self, asked: &AskedTrial, tried: Tried) {
-        // It fails only when the operator stops.
-        let _ = self.tried.send((asked.ticket, tried)).await;
+        self.trials.answer(asked, tried).await;
     }
 
     /// The key by which the newest slice knows this member.

@@ -8,12 +8,9 @@ use futures::{
 };
 use hanse_core::{
     active::Role,
-    inquiry::{Answer, Found, Lookup, Question},
-    inspection::{Denial, Reply, SignedRequest},
     lease::OwnLease,
     slice::{Reports, TableDifference},
     timings::Timings,
-    trial::{Trial, Tried},
 };
 use tokio::{
     sync::{Notify, Semaphore, watch},
@@ -30,14 +27,12 @@ use super::{
     },
     commands::Commands,
     feed::Feed,
-    handle::{Ends, LOOKUPS_AT_ONCE, Own, OwnCapacity, Uplink},
+    handle::{LOOKUPS_AT_ONCE, Lanes, Own, OwnCapacity, Uplink},
     leader::StreamLeader,
     proofs::Proofs,
-    questions::Questions,
     refusals::Refusals,
     route::Route,
     standing::Standing,
-    trials::Trials,
 };
 use crate::{
     cluster::Answers,
@@ -65,46 +60,27 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
         looking_up: Semaphore::new(LOOKUPS_AT_ONCE),
         doubt: Notify::new(),
     });
-    let Ends {
-        pending,
-        asked,
-        lookups,
-        trials,
-        tried,
-        inspections,
-        to_inspect,
-        inspected,
-        reports,
-        capacity,
-        slice,
-        standing,
-        assurance,
-    } = ends;
     let commands = Commands::new(
         federation,
         settings.key.clone(),
-        pending,
+        ends.pending,
         settings.metrics.clone(),
     );
     let started = Instant::now();
     let left = settings
         .lease_ends
-        .and_then(|ends| ends.checked_duration_since(started));
+        .and_then(|end| end.checked_duration_since(started));
     let task = Task {
         timings,
         commands,
-        questions: Questions::new(asked, up::Message::Question),
-        lookups: Questions::new(lookups, up::Message::Lookup),
+        lanes: ends.lanes,
         own: uplink.own.clone(),
         leader: StreamLeader::default(),
-        trials: Trials::new(trials, tried, Tried::refused),
-        inspections: Questions::new(inspections, up::Message::Inspection),
-        to_inspect: Trials::new(to_inspect, inspected, |why| Err(Denial::Unavailable(why))),
-        reports,
-        capacity,
-        feed: Feed::new(slice),
-        proofs: Proofs::new(assurance, settings.checkpoint.clone()),
-        standing: Standing(standing),
+        reports: ends.reports,
+        capacity: ends.capacity,
+        feed: Feed::new(ends.slice),
+        proofs: Proofs::new(ends.assurance, settings.checkpoint.clone()),
+        standing: Standing(ends.standing),
         lease: OwnLease::of_earlier_process(left),
         started,
         next_beat: 0,
@@ -124,13 +100,9 @@ struct Task {
     /// The federation's timings, as last received.
     timings: Timings,
     commands: Commands,
-    questions: Questions<Question, Answer>,
-    lookups: Questions<Lookup, Found>,
+    lanes: Lanes,
     own: Arc<Own>,
     leader: StreamLeader,
-    trials: Trials<Trial, Tried>,
-    inspections: Questions<SignedRequest, Reply>,
-    to_inspect: Trials<SignedRequest, Reply>,
     reports: watch::Receiver<Reports>,
     capacity: watch::Receiver<OwnCapacity>,
     feed: Feed,
@@ -185,8 +157,8 @@ impl Task {
                 return;
             };
             self.standing.set_told_as(None);
-            self.lookups.begin_stream();
-            self.inspections.begin_stream();
+            self.lanes.lookups.begin_stream();
+            self.lanes.inspections.begin_stream();
             if end.is_intended() {
                 debug!(reason = %end, "attaching again");
                 continue;
@@ -336,9 +308,9 @@ impl Task {
         self.feed.ledger = Some((own.federation, own.succession.map(|it| it.index)));
         self.feed.begin_stream();
         self.proofs.begin_stream();
-        self.questions.begin_stream();
-        self.trials.begin_stream();
-        self.to_inspect.begin_stream();
+        self.lanes.questions.begin_stream();
+        self.lanes.trials.begin_stream();
+        self.lanes.to_inspect.begin_stream();
         // The leader hears how full this member is before anything that may make it place more here.
         self.send_capacity(&up)?;
         self.commands.resume(&up, welcome.sequence)?;
@@ -376,12 +348,12 @@ impl Task {
             Ok(()) = self.reports.changed() => self.send_reports(open),
             Ok(()) = self.capacity.changed() => self.send_capacity(&open.up),
             pending = self.commands.next() => self.commands.send(&open.up, pending),
-            asked = self.questions.next() => self.questions.send(&open.up, asked),
-            asked = self.lookups.next() => self.lookups.send(&open.up, asked),
+            asked = self.lanes.questions.next() => self.lanes.questions.send(&open.up, asked),
+            asked = self.lanes.lookups.next() => self.lanes.lookups.send(&open.up, asked),
             () = self.own.doubt.notified() => Err(StreamEnd::Unproven("that most voters follow it")),
-            tried = self.trials.next() => self.trials.send(&open.up, tried),
-            asked = self.inspections.next() => self.inspections.send(&open.up, asked),
-            reply = self.to_inspect.next() => self.to_inspect.send(&open.up, reply),
+            tried = self.lanes.trials.next() => self.lanes.trials.send(&open.up, tried),
+            asked = self.lanes.inspections.next() => self.lanes.inspections.send(&open.up, asked),
+            reply = self.lanes.to_inspect.next() => self.lanes.to_inspect.send(&open.up, reply),
         }
     }
 
@@ -486,11 +458,11 @@ impl Task {
             Some(down::Message::Outcome(outcome)) => {
                 self.commands.take_outcome(&open.up, &outcome)?;
             }
-            Some(down::Message::Answer(answer)) => self.questions.take_answer(&answer)?,
-            Some(down::Message::Found(found)) => self.lookups.take_answer(&found)?,
-            Some(down::Message::Trial(asked)) => self.trials.take(&open.up, &asked)?,
-            Some(down::Message::Inspect(asked)) => self.to_inspect.take(&open.up, &asked)?,
-            Some(down::Message::Inspected(reply)) => self.inspections.take_answer(&reply)?,
+            Some(down::Message::Answer(answer)) => self.lanes.questions.take_answer(&answer)?,
+            Some(down::Message::Found(found)) => self.lanes.lookups.take_answer(&found)?,
+            Some(down::Message::Trial(asked)) => self.lanes.trials.take(&open.up, &asked)?,
+            Some(down::Message::Inspect(asked)) => self.lanes.to_inspect.take(&open.up, &asked)?,
+            Some(down::Message::Inspected(reply)) => self.lanes.inspections.take_answer(&reply)?,
             Some(down::Message::Proof(bytes)) => self.take_proof(&bytes)?,
             Some(down::Message::Welcome(_)) | None => {}
         }

@@ -2,42 +2,16 @@
 
 use std::time::Duration;
 
-use futures::{StreamExt as _, TryStreamExt as _};
 use hanse_core::inspection::{Denial, MAX_REPLY_BYTES, Reply, SignedRequest};
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
 
 use super::session::Session;
-use crate::{
-    peer::proto::federation::{Answer, Question, down},
-    uplink::INSPECTIONS_AT_ONCE,
-};
+use crate::peer::proto::federation::down;
 
 /// A little longer than a host reads.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(12);
 
 impl Session {
-    /// Handles several requests at once, so that a slow host delays no other.
-    pub(super) async fn forward_inspections(&self, requests: mpsc::Receiver<Question>) -> Status {
-        let forwarding = ReceiverStream::new(requests)
-            .map(Ok)
-            .try_for_each_concurrent(
-                INSPECTIONS_AT_ONCE,
-                async |Question { ticket, question }| {
-                    let answer =
-                        serde_json::to_vec(&self.inspect(question).await).unwrap_or_default();
-                    self.send(down::Message::Inspected(Answer { ticket, answer }))
-                        .await
-                },
-            );
-        forwarding
-            .await
-            .err()
-            .unwrap_or_else(|| Status::cancelled("the member ended the stream"))
-    }
-
-    async fn inspect(&self, bytes: Vec<u8>) -> Reply {
+    pub(super) async fn inspect(&self, bytes: Vec<u8>) -> Reply {
         let signed: SignedRequest = serde_json::from_slice(&bytes).map_err(|error| {
             Denial::Refused(format!("the leader cannot parse the request: {error}"))
         })?;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use futures::{StreamExt, stream::BoxStream};
+use futures::{StreamExt, TryStreamExt as _, stream::BoxStream};
 use hanse_core::{
     active::Role,
     capacity::Capacity,
@@ -15,6 +15,7 @@ use hanse_core::{
     state::State,
     trial::alike,
 };
+use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -35,7 +36,7 @@ use crate::{
         },
     },
     replicate::propose::ProposeError,
-    uplink::INSPECTIONS_AT_ONCE,
+    uplink::{INSPECTIONS_AT_ONCE, LOOKUPS_AT_ONCE},
 };
 
 /// Messages buffered for a member. When the buffer is full the session waits; meanwhile several slices become one.
@@ -166,10 +167,12 @@ impl Session {
         let (questions_tx, questions_rx) = mpsc::channel(QUESTIONS);
         let (lookups_tx, lookups_rx) = mpsc::channel(QUESTIONS);
         let (inspections_tx, inspections_rx) = mpsc::channel(INSPECTIONS_AT_ONCE);
+        let inspect = |request: Vec<u8>| self.inspect(request);
+        let look_up = |lookup: Vec<u8>| self.look_up(lookup);
         tokio::select! {
             end = self.listen(up, commands_tx, questions_tx, lookups_tx, inspections_tx) => end,
-            end = Box::pin(self.forward_inspections(inspections_rx)) => end,
-            end = Box::pin(self.look_up(lookups_rx)) => end,
+            end = Box::pin(self.answer_each(inspections_rx, INSPECTIONS_AT_ONCE, inspect, down::Message::Inspected)) => end,
+            end = Box::pin(self.answer_each(lookups_rx, LOOKUPS_AT_ONCE, look_up, down::Message::Found)) => end,
             end = self.execute(commands_rx) => end,
             end = self.answer(questions_rx) => end,
             end = self.push_slices(known) => end,
@@ -357,6 +360,29 @@ impl Session {
             }
         }
         std::future::pending().await
+    }
+
+    /// Answers several requests at once until the stream ends, so that a slow request delays no other.
+    async fn answer_each<A: Serialize, F: Future<Output = A>>(
+        &self,
+        requests: mpsc::Receiver<Question>,
+        at_once: usize,
+        handle: impl Fn(Vec<u8>) -> F,
+        wrap: fn(federation::Answer) -> down::Message,
+    ) -> Status {
+        let answering = ReceiverStream::new(requests)
+            .map(Ok)
+            .try_for_each_concurrent(at_once, |Question { ticket, question }| {
+                let handling = handle(question);
+                async move {
+                    let answer = serde_json::to_vec(&handling.await).unwrap_or_default();
+                    self.send(wrap(federation::Answer { ticket, answer })).await
+                }
+            });
+        answering
+            .await
+            .err()
+            .unwrap_or_else(|| Status::cancelled("the member ended the stream"))
     }
 
     /// Answers one question after the other, in a task of its own: an answer may take as long as a plan of everything.

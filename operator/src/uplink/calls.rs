@@ -1,10 +1,10 @@
-//! The leader's calls to this member, dry runs and inspections, and their answers. A call that is open when the stream ends gets none.
+//! The leader's calls to this member, dry runs and inspections, and their answers. A call that is open when the stream ends gets no answer.
 
 use std::collections::BTreeSet;
 
 use hanse_core::trial::Trial;
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 
 use super::attach::{StreamEnd, UpStream};
 use crate::peer::proto::federation::{self, up};
@@ -12,13 +12,19 @@ use crate::peer::proto::federation::{self, up};
 /// A call of the leader.
 #[derive(Debug)]
 pub struct AskedTrial<Q = Trial> {
-    pub(super) ticket: u64,
+    ticket: u64,
     /// The request.
     pub trial: Q,
 }
 
-/// The ends of a member's trials that its stream holds.
-pub(super) struct Trials<Q, A> {
+/// The handle's end of one kind of call. The leader sets the time limit.
+pub(super) struct Calls<Q, A> {
+    queue: Mutex<mpsc::Receiver<AskedTrial<Q>>>,
+    answers: mpsc::Sender<(u64, A)>,
+}
+
+/// The stream's end: the calls that are not answered yet.
+pub(super) struct OpenCalls<Q, A> {
     /// Makes the answer to a call that cannot be queued.
     refuse: fn(String) -> A,
     asked: mpsc::Sender<AskedTrial<Q>>,
@@ -26,20 +32,35 @@ pub(super) struct Trials<Q, A> {
     open: BTreeSet<u64>,
 }
 
-impl<Q: DeserializeOwned, A: Serialize> Trials<Q, A> {
-    pub(super) fn new(
-        asked: mpsc::Sender<AskedTrial<Q>>,
-        tried: mpsc::Receiver<(u64, A)>,
-        refuse: fn(String) -> A,
-    ) -> Self {
-        Self {
+impl<Q, A> Calls<Q, A> {
+    pub(super) fn new(capacity: usize, refuse: fn(String) -> A) -> (Self, OpenCalls<Q, A>) {
+        let (asked, receiver) = mpsc::channel(capacity);
+        let (answers, tried) = mpsc::channel(capacity);
+        let queue = Mutex::new(receiver);
+        let open = OpenCalls {
             refuse,
             asked,
             tried,
             open: BTreeSet::new(),
+        };
+        (Self { queue, answers }, open)
+    }
+
+    /// The next call. Each call goes to one receiver.
+    pub(super) async fn next(&self) -> AskedTrial<Q> {
+        match self.queue.lock().await.recv().await {
+            Some(asked) => asked,
+            None => std::future::pending().await,
         }
     }
 
+    pub(super) async fn answer(&self, asked: &AskedTrial<Q>, answer: A) {
+        // Sending fails only when the operator stops.
+        let _ = self.answers.send((asked.ticket, answer)).await;
+    }
+}
+
+impl<Q: DeserializeOwned, A: Serialize> OpenCalls<Q, A> {
     /// Another leader may give the same numbers.
     pub(super) fn begin_stream(&mut self) {
         self.open.clear();
