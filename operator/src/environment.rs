@@ -87,6 +87,13 @@ pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
+/// The start of every HTTP client. The caller sets proxy, redirects and timeouts.
+pub(crate) fn http_builder() -> reqwest::ClientBuilder {
+    // reqwest requires a provider of cryptography even for plain HTTP. Installing a provider again has no effect.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    reqwest::Client::builder()
+}
+
 /// What sets builds of the operator apart in a federation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Build {

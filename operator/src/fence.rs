@@ -26,7 +26,7 @@ use tokio::{
 };
 use tracing::{info, warn};
 
-use crate::{cluster::Failures, settings::FenceArguments};
+use crate::{cluster::Failures, environment::http_builder, settings::FenceArguments};
 
 /// The longest pause between two questions, and the one between two lookups of who is asked.
 const ASK_EVERY: Duration = Duration::from_secs(1);
@@ -46,9 +46,7 @@ const KERNEL: &str = "kthreadd";
 
 /// Runs until the pod ends. An error if it cannot protect the pod or, with `once`, if the pod may not run.
 pub async fn run(arguments: FenceArguments) -> anyhow::Result<()> {
-    let client = reqwest::Client::builder()
-        .no_proxy()
-        .timeout(ANSWERS_WITHIN);
+    let client = http_builder().no_proxy().timeout(ANSWERS_WITHIN);
     let operators = Operators {
         client: client.build()?,
         addresses: Addresses::default(),

@@ -94,8 +94,6 @@ fn restore(volume: &VolumeArguments) -> anyhow::Result<()> {
 /// Protects the pod that this process is in.
 async fn fence(arguments: FenceArguments) -> anyhow::Result<()> {
     telemetry::init(LogFormat::Text)?;
-    // reqwest requires a provider of cryptography even for plain HTTP.
-    let _ = rustls::crypto::ring::default_provider().install_default();
     fence::run(arguments).await
 }
 

@@ -22,7 +22,7 @@ use tokio::{
 };
 use tracing::{info, warn};
 
-use crate::settings::Settings;
+use crate::{environment::http_builder, settings::Settings};
 
 const PAUSE: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -127,7 +127,7 @@ impl<'a> Probes<'a> {
 
     /// Probes for ever.
     pub(super) async fn run(&self) {
-        let builder = reqwest::Client::builder()
+        let builder = http_builder()
             .redirect(Policy::none())
             .no_proxy()
             .pool_max_idle_per_host(0)

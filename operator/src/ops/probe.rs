@@ -5,6 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use tokio::time::{Instant, sleep};
 
+use crate::environment::http_builder;
+
 /// Twice the time for which cluster DNS usually caches the address of a replaced pod.
 const READY_WITHIN: Duration = Duration::from_mins(1);
 
@@ -14,12 +16,7 @@ const ATTEMPT: Duration = Duration::from_secs(2);
 /// Waits until the operator at each address is ready. The error has the operator's own reason.
 #[allow(clippy::print_stdout, reason = "`helm test --logs` shows it")]
 pub async fn await_ready(addresses: &[String]) -> anyhow::Result<()> {
-    // reqwest requires a provider of cryptography even for plain HTTP.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let client = reqwest::Client::builder()
-        .no_proxy()
-        .timeout(ATTEMPT)
-        .build()?;
+    let client = http_builder().no_proxy().timeout(ATTEMPT).build()?;
     let deadline = Instant::now() + READY_WITHIN;
     for address in addresses {
         while let Err(error) = ready(&client, address).await {

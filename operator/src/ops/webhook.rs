@@ -13,7 +13,10 @@ use serde::Serialize;
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::{environment::Clock, peer::Credentials};
+use crate::{
+    environment::{Clock, http_builder},
+    peer::Credentials,
+};
 
 /// Tries per event.
 const TRIES: u32 = 3;
@@ -36,7 +39,7 @@ impl Webhook {
     #[must_use]
     pub fn new(url: String, key: PrivateKey, clock: Clock) -> Option<Self> {
         // After a redirect an event would arrive without its body, and the next server would be told the URL.
-        let http = reqwest::Client::builder().redirect(Policy::none());
+        let http = http_builder().redirect(Policy::none());
         let http = http.referer(false).timeout(TRY_WITHIN).build();
         let http = http.inspect_err(|error| warn!(%error, "cannot notify over HTTP"));
         Some(Self {
