@@ -37,6 +37,8 @@ mod circles;
 mod data_decisions;
 mod decisions;
 mod encoding;
+#[cfg(test)]
+mod fixture;
 mod format1;
 mod hard_stops;
 mod history;

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::*;
 use crate::{
     capacity::Capacities,
-    command::{Attributes, Command, PlacementChange, Scheduling, SignedCommand},
+    command::{Command, PlacementChange, Scheduling, SignedCommand},
     domain::FailureDomain,
     grant::{Grant, GrantedNamespaces, Grantee, GuestLimits, PodSecurity},
     id::{
@@ -326,15 +326,8 @@ fn found(planner: &Planner) -> BTreeMap<WorkloadKey, (Option<String>, Findings)>
 
 /// A member that grants everybody Deployments, of the owner before the hyphen in its name.
 pub(crate) fn member_row(name: &str, seed: u8) -> Member {
+    let owner = name.split('-').next().unwrap();
     Member {
-        owner: name.split('-').next().unwrap().parse().unwrap(),
-        key: PublicKey([seed; 32]),
-        sponsor: None,
-        voucher: None,
-        attributes: Attributes::default(),
-        version: String::new(),
-        memory: 0,
-        level: Level::FIRST,
         grants: vec![Grant {
             grantee: Grantee::Any,
             namespaces: GrantedNamespaces::Any,
@@ -347,16 +340,7 @@ pub(crate) fn member_row(name: &str, seed: u8) -> Member {
             limits: GuestLimits::default(),
         }]
         .into(),
-        kinds: None,
-        versions: None,
-        forbidden_kinds: None,
-        gateway: None,
-        hard_stopped: None,
-        zones: crate::zone::Zones::default(),
-        trust: crate::state::MemberTrust::default(),
-        seat: None,
-        lease: Lease::Held { epoch: Epoch(1) },
-        generation: Generation(1),
+        ..Member::fixture(owner, PublicKey([seed; 32]))
     }
 }
 

@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
     command::Attributes,
-    id::{Epoch, Generation, MemberName, PublicKey},
+    id::{Epoch, MemberName, PublicKey},
     state::Seat,
 };
 
@@ -26,33 +26,19 @@ fn member(row: &str) -> (String, Member) {
     };
     let address = if state == "unreachable" { "" } else { "a:1" };
     let node = NodeId(node.parse().unwrap());
+    let key = PublicKey([u8::try_from(node.0).unwrap(); 32]);
     let member = Member {
-        owner: owner.parse().unwrap(),
-        key: PublicKey([u8::try_from(node.0).unwrap(); 32]),
-        sponsor: None,
-        voucher: None,
         attributes: Attributes {
             provider: provider.into(),
             region: region.into(),
             ..Attributes::default()
         },
-        version: String::new(),
-        memory: 0,
-        level: Level::FIRST,
-        grants: Vec::new().into(),
-        kinds: None,
-        versions: None,
-        forbidden_kinds: None,
-        gateway: None,
-        hard_stopped: None,
-        zones: crate::zone::Zones::default(),
-        trust: crate::state::MemberTrust::default(),
         seat: Some(Seat {
             node,
             address: address.into(),
         }),
         lease,
-        generation: Generation(1),
+        ..Member::fixture(owner, key)
     };
     (format!("member-{node}"), member)
 }

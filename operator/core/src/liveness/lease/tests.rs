@@ -3,7 +3,7 @@ use serde_json::json;
 
 use super::*;
 use crate::{
-    command::{Attributes, Command, SignedCommand},
+    command::{Command, SignedCommand},
     id::{FederationId, Generation, PrivateKey, PublicKey, WorkloadKey},
     reason::Reason,
     state::{Member, Placement, Workload},
@@ -22,26 +22,9 @@ fn name() -> MemberName {
 
 fn state(lease: Lease) -> State {
     let member = Member {
-        owner: "acme".parse().unwrap(),
-        key: PublicKey([0; 32]),
-        sponsor: None,
-        voucher: None,
-        attributes: Attributes::default(),
-        version: String::new(),
-        memory: 0,
-        level: crate::level::Level::FIRST,
-
-        grants: Vec::new().into(),
-        kinds: None,
-        versions: None,
-        forbidden_kinds: None,
-        gateway: None,
-        hard_stopped: None,
-        zones: crate::zone::Zones::default(),
-        trust: crate::state::MemberTrust::default(),
-        seat: None,
         lease,
         generation: Generation(0),
+        ..Member::fixture("acme", PublicKey([0; 32]))
     };
     State {
         members: [(name(), member)].into_iter().collect(),

@@ -52,29 +52,13 @@ fn a_federation_is_founded_once_by_the_founders_own_key_with_timings_that_keep_t
 #[test]
 fn a_founder_enters_with_a_seat_and_without_a_sponsor() {
     let founder = Member {
-        owner: "acme".parse().unwrap(),
-        key: key(1).public(),
-        sponsor: None,
-        voucher: None,
-        attributes: Attributes::default(),
-        version: String::new(),
-        memory: 0,
-        level: Level::FIRST,
-
-        grants: Vec::new().into(),
-        kinds: None,
-        versions: None,
-        forbidden_kinds: None,
-        zones: crate::zone::Zones::default(),
-        gateway: None,
-        hard_stopped: None,
-        trust: MemberTrust::default(),
         seat: Some(Seat {
             node: FOUNDER_NODE,
             address: String::new(),
         }),
         lease: Lease::Held { epoch: Epoch(1) },
         generation: Generation(1),
+        ..Member::fixture("acme", key(1).public())
     };
     assert_eq!(
         Ledger::founded().state.members,

@@ -60,26 +60,11 @@ fn an_invitation_admits_one_newcomer_of_its_owner_once() {
 fn a_newcomer_enters_with_a_lease_and_no_seat() {
     let ledger = Ledger::of(2);
     let two = Member {
-        owner: "beta".parse().unwrap(),
-        key: key(2).public(),
         sponsor: Some(member("one")),
-        voucher: None,
-        attributes: Attributes::default(),
-        version: String::new(),
-        memory: 0,
-        level: Level::FIRST,
-
-        grants: Vec::new().into(),
-        kinds: None,
-        versions: None,
-        forbidden_kinds: None,
-        zones: crate::zone::Zones::default(),
-        gateway: None,
-        hard_stopped: None,
-        trust: MemberTrust::default(),
         seat: None,
         lease: Lease::Held { epoch: Epoch(4) },
         generation: Generation(4),
+        ..Member::fixture("beta", key(2).public())
     };
     assert_eq!(*ledger.member("two"), two);
     assert!(ledger.state.invitations.is_empty());
