@@ -1,30 +1,14 @@
 //! Step 1 of the flow: what owners write into the local API server becomes commands.
 //!
-//! | module | watches | proposes |
-//! |---|---|---|
-//! | [`workloads`] | `FederatedWorkload`s of all namespaces | `PutWorkload`, `RemoveWorkload` |
-//! | [`data_requests`] | the same, with the annotation `hanse.dev/data-request` | `DecideData` |
-//! | [`member`] | this cluster's own `Member` | `Describe` |
-//! | [`hosting_policy`] | `HostingPolicy`s | `PublishGrants` |
-//! | [`definitions`] | definitions of custom kinds | nothing: they say which of them scale |
-//! | [`kinds`] | the same, and the API server's discovery | `PublishKinds` |
-//! | [`rights`] | the same, and the operator's own RBAC rules | `PublishForbiddenKinds` |
-//! | [`revocation`] | other clusters' `Member`s with the annotation `hanse.dev/revoke` | `Revoke` |
-//! | [`motions`] | this cluster's `Federation` with a vote in an annotation | `Support`, `Withdraw` |
-//! | [`shareable`], [`sealing`], [`readers`] | Secrets and `ConfigMap`s that workloads refer to | `ShareKey` |
-//! | [`timings`] | this cluster's `Federation` with the annotation `hanse.dev/timings` | `SetTimings` |
-//! | [`invitations`] | `Secret`s through which the CLI asks for an invitation | `Invite` |
-//! | [`questions`] | `ConfigMap`s through which the CLI asks why and what if | nothing |
-//! | [`inspections`] | `Inspection`s through which the CLI reads pods and logs in hosts | nothing |
-//! | [`capacity`] | `Node`s and `Pod`s | nothing: it reports how much this cluster can still run |
+//! | module | job |
+//! |---|---|
+//! | [`workloads`] | keeps this owner's `FederatedWorkload`s and the ledger equal: `PutWorkload`, `RemoveWorkload`, `ShareKey` |
+//! | [`member`] | publishes this member's description, grants, kinds and capacity |
+//! | [`requests`] | carries out votes, revocations, invitations and other requests, and answers the CLI's questions |
 //!
-//! Each module compares what the API server has with what the ledger has and proposes the difference; none keeps
-//! events. [`edit`] decides about a workload, [`round`] executes the decision, [`copy`] writes the
-//! copy of it, [`memory`] is the state kept between
-//! rounds. [`gitops`] has the rules for objects that several clusters apply from one repository.
-//! [`bundle`] gives a companion the limits of its main workload.
-//! [`level`] says what the federation can be told. This cluster's own grants and attributes, read from the watches, are published through [`terms`], because a
-//! host decides by its own API server's objects only.
+//! Each module compares the API server's objects with the ledger and proposes the difference; none keeps events.
+//! They share [`convert`] for the types of the CRDs, [`level`] for the federation's level, and [`answered`] for the pause
+//! before a rejected command is proposed again.
 //!
 //! Not here: status. `report` writes the status of a workload; it receives the problems of objects through
 //! [`problems`].
@@ -39,7 +23,11 @@ use hanse_core::{
 };
 use tokio_util::sync::CancellationToken;
 
-use self::definitions::Definitions;
+use self::{
+    member::{description, kinds, rights},
+    requests::{data_requests, inspections, invitations, motions, questions, revocation, timings},
+    workloads::{definitions::Definitions, readers, sealing::Sealing},
+};
 use crate::{
     cluster::{Cluster, Local},
     identity::KeptMembership,
@@ -48,51 +36,27 @@ use crate::{
 };
 
 mod answered;
-mod bundle;
-mod capacity;
-mod checkup;
 mod convert;
-mod copy;
-mod data_requests;
-mod definitions;
-mod edit;
-mod editable;
 #[cfg(test)]
 pub(crate) mod fixture;
-mod gitops;
-mod guest_namespaces;
-pub(crate) mod hosting_policy;
-mod inspections;
-mod invitations;
-mod kinds;
 mod level;
 pub(crate) mod member;
-mod memory;
-mod motions;
-mod pace;
 mod problems;
-mod questions;
-mod readers;
-mod revocation;
-mod rights;
-mod round;
-mod sealing;
-mod shareable;
-mod spec;
-mod terms;
-mod timings;
+mod requests;
 mod workloads;
 
-pub use capacity::report_capacity;
-pub use gitops::Divergence;
+pub(crate) use member::hosting_policy;
+pub use member::{
+    capacity::report_capacity,
+    terms::{Publication, Terms, TermsSender, terms},
+};
 pub use problems::{Accepted, Notes, Problem, Problems};
-pub use readers::CircleReaders;
-pub use terms::{Publication, Terms, TermsSender, terms};
 pub(crate) use workloads::object_key;
+pub use workloads::{gitops::Divergence, readers::CircleReaders};
 
 // The paths of earlier releases.
 #[doc(hidden)]
-pub use self::{problems::Problem as Fault, terms::TermsSender as TermsKept};
+pub use self::{member::terms::TermsSender as TermsKept, problems::Problem as Fault};
 #[doc(hidden)]
 pub type Faults = Problems<WorkloadKey>;
 
@@ -142,7 +106,7 @@ pub async fn run(
     given: Given<'_>,
     stop: &CancellationToken,
 ) {
-    let own = member::Own {
+    let own = description::Own {
         cluster,
         uplink,
         members: &local.members,
@@ -153,7 +117,7 @@ pub async fn run(
         memory: given.memory,
     };
     let definitions = Definitions::new(given.groups).with_owners(given.default_owners);
-    let sealing = sealing::Sealing::new(cluster, uplink);
+    let sealing = Sealing::new(cluster, uplink);
     tokio::join!(
         Box::pin(sealing.shareable.keep(&cluster.client, stop)),
         stop.run_until_cancelled(Box::pin(readers::keep(

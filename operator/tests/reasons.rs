@@ -46,7 +46,7 @@ fn every_reason_of_an_event_is_explained() {
     let mut used = words(&read("src/ops/news.rs"), '"');
     for module in [
         "src/ops/notify.rs",
-        "src/observe/copy.rs",
+        "src/observe/workloads/round/copy.rs",
         "src/observe/workloads/renew.rs",
     ] {
         let text = read(module);
@@ -68,7 +68,7 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
     used.extend(words(&read("src/report/workload.rs"), '"'));
     used.extend(words(&read("src/report/data.rs"), '"'));
     for module in [
-        "src/observe/round.rs",
+        "src/observe/workloads/round.rs",
         "src/observe/workloads.rs",
         "src/observe/workloads/proven.rs",
     ] {

@@ -1,8 +1,25 @@
-//! Decides about all `FederatedWorkload`s of this owner and executes the decisions.
+//! Keeps the `FederatedWorkload`s of this owner and the ledger's workloads equal.
 //!
-//! One round per workload: read the object and the slice, decide ([`edit::decide`](super::edit::decide)), execute
-//! ([`round`](super::round)), decide again until nothing is left to do. Rounds of one workload never overlap, so the
-//! next round finds in [`Memories`] what a round wrote even before the watch shows it.
+//! One round per workload: read the object and the slice, decide, execute, and decide again until nothing is left to do. Rounds of one
+//! workload never overlap, so the next round finds in [`Memories`] the writes of the last round even before the watch shows them.
+//!
+//! | part | module | job |
+//! |---|---|---|
+//! | watch | [`definitions`] | knows which custom kinds scale |
+//! | | [`guest_namespaces`] | knows the namespaces of guests |
+//! | | [`shareable`] | has the Secrets and `ConfigMap`s that workloads may refer to |
+//! | | [`readers`] | shares keys, and notes the members that can open each workload's Secrets |
+//! | facts | [`spec`] | converts a specification between the object's types and the ledger's |
+//! | | [`memory`] | keeps state between rounds |
+//! | | [`gitops`] | has the state of objects that several clusters apply from one repository |
+//! | decision | [`edit`] | decides about one workload; pure |
+//! | execution | [`proven`] | has the voters certify the row that a decision rests on |
+//! | | [`round`] | writes the object, or proposes to the ledger |
+//! | | [`takeover`] | handles `GitOps` objects |
+//! | | [`renew`], [`pace`] | put an unedited workload again, and limit how often |
+//! | | [`sealing`] | reads references and seals values |
+//! | | [`bundle`] | gives a companion the limits of its main workload |
+//! | | [`editable`] | prepares a copy for `kubectl apply` |
 
 use std::{collections::BTreeSet, fmt::Debug, ops::ControlFlow, sync::Arc};
 
@@ -20,18 +37,20 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    AllProblems,
+use self::{
     definitions::Definitions,
     edit::{Decision, Eviction, Memory, Synced, View, Written, decide, newest},
     gitops::Divergence,
     guest_namespaces::GuestNamespaces,
     memory::Memories,
-    problems::{Accepted, Notes, Problem, Problems},
     readers::CircleReaders,
     round::{Round, RoundError, Step},
     sealing::Sealing,
     spec::copied_spec,
+};
+use super::{
+    AllProblems,
+    problems::{Accepted, Notes, Problem, Problems},
 };
 use crate::{
     authors::Authors,
@@ -46,8 +65,21 @@ use crate::{
     uplink::{Uplink, UplinkGone},
 };
 
+mod bundle;
+pub(super) mod definitions;
+mod edit;
+mod editable;
+pub(super) mod gitops;
+mod guest_namespaces;
+mod memory;
+mod pace;
 mod proven;
+pub(super) mod readers;
 mod renew;
+mod round;
+pub(super) mod sealing;
+mod shareable;
+mod spec;
 mod takeover;
 
 /// Workloads processed at once. Each waits most of the time for the API server or the ledger.

@@ -6,11 +6,8 @@ use hanse_core::{
     statement::Statement,
 };
 
-use super::Observer;
-use crate::{
-    observe::{edit::Decision, round::Round},
-    uplink::Uncertified,
-};
+use super::{Observer, edit::Decision, round::Round};
+use crate::uplink::Uncertified;
 
 const NOT_IN_LEDGER: &str = "the leader says that this workload is gone, and most voters know of no deletion by its owner, so the object stays: delete it, or remove its annotation 'hanse.dev/synced' to create the workload again";
 

@@ -15,18 +15,19 @@ use hanse_core::{
 use kube::runtime::events::{Event, EventType};
 use tokio::time::Instant;
 
-use super::{Observer, object_key};
+use super::{
+    Observer,
+    bundle::{is_main_current, main_of, rules_for_renewal},
+    edit::Synced,
+    object_key,
+    round::{Round, RoundError, Step},
+};
 use crate::{
     cluster::{
         agenda::{Agenda, Next},
         watched::ObjectKey,
     },
-    observe::{
-        answered::PROPOSE_AGAIN,
-        bundle::{is_main_current, main_of, rules_for_renewal},
-        edit::Synced,
-        round::{Round, RoundError, Step},
-    },
+    observe::answered::PROPOSE_AGAIN,
 };
 
 const WERE_IN_CLEAR: &str = "its Secrets are sealed now. Until now every voter could read them, and older backups still hold them: change their values";

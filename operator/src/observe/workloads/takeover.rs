@@ -1,4 +1,4 @@
-//! Executes the rules of [`gitops`](crate::observe::gitops) before the usual decision about a workload.
+//! Executes the rules of [`gitops`](super::gitops) before the usual decision about a workload.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -12,18 +12,17 @@ use hanse_crds::FederatedWorkload;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{Observer, object_key};
-use crate::{
-    cluster::{
-        agenda::{Agenda, Next},
-        watched::ObjectKey,
-    },
-    observe::{
-        edit::{self, Decision, Synced, View, Written},
-        editable,
-        gitops::{self, Divergence, Turn},
-        round::{Round, RoundError, Step},
-    },
+use super::{
+    Observer,
+    edit::{self, Decision, Synced, View, Written},
+    editable,
+    gitops::{self, Divergence, Turn},
+    object_key,
+    round::{Round, RoundError, Step},
+};
+use crate::cluster::{
+    agenda::{Agenda, Next},
+    watched::ObjectKey,
 };
 
 /// The end of the step, or the decision with which it continues.

@@ -21,10 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    checkup, convert::Convert as _, definitions::Definitions, hosting_policy::grants_of,
-    member::attributes_of, sealing::Sealing,
-};
+use super::checkup;
 use crate::{
     cluster::{
         CallError, Cluster,
@@ -32,6 +29,11 @@ use crate::{
         merging, optional,
         watched::{ObjectKey, Watched},
         watching,
+    },
+    observe::{
+        convert::Convert as _,
+        member::{attributes_of, hosting_policy::grants_of},
+        workloads::{definitions::Definitions, sealing::Sealing},
     },
     peer::Peers,
     replicate::witness::OwnMember as _,
@@ -43,7 +45,7 @@ use crate::{
 const MAX_ANSWER_BYTES: usize = 900 * 1024;
 
 /// Observes until `stop`.
-pub(super) async fn run(
+pub(in crate::observe) async fn run(
     cluster: &Cluster,
     uplink: &Uplink,
     peers: &Peers,

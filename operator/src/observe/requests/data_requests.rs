@@ -33,7 +33,11 @@ const DECIDED_WITHIN: Duration = Duration::from_secs(20);
 const ANSWER_TRIES: usize = 5;
 
 /// Observes until it is dropped.
-pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, objects: &WatchedWorkloads) {
+pub(in crate::observe) async fn run(
+    cluster: &Cluster,
+    uplink: &Uplink,
+    objects: &WatchedWorkloads,
+) {
     let mut changes = objects.version();
     loop {
         changes.mark_unchanged();

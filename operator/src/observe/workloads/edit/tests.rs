@@ -15,8 +15,10 @@ use serde_json::json;
 use super::*;
 use crate::observe::{
     fixture::{signed, slice},
-    memory::Memories,
-    spec::{object_of, spec_of},
+    workloads::{
+        memory::Memories,
+        spec::{object_of, spec_of},
+    },
 };
 
 fn spec(replicas: u32) -> WorkloadSpec {

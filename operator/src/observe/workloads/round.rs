@@ -15,12 +15,10 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
-    answered::PROPOSE_AGAIN,
     bundle,
     edit::{Decision, FEDERATION_ANNOTATION, Memory, Synced},
     editable, gitops,
     memory::Memories,
-    problems::{Accepted, Problem, Problems},
     sealing::Sealing,
 };
 use crate::{
@@ -28,9 +26,15 @@ use crate::{
         CallError, Cluster, agenda::Next, local::WatchedWorkloads, merging, optional,
         watched::ObjectKey,
     },
+    observe::{
+        answered::PROPOSE_AGAIN,
+        problems::{Accepted, Problem, Problems},
+    },
     seal::SealError,
     uplink::{Uplink, UplinkGone},
 };
+
+mod copy;
 
 /// How long a companion waits for its main workload before its status shows a problem. `kubectl` applies the main workload last.
 const MAIN_FOLLOWS_WITHIN: Duration = Duration::from_secs(10);
@@ -162,7 +166,7 @@ impl Round<'_> {
         }
     }
 
-    pub(super) fn api(&self) -> Api<FederatedWorkload> {
+    fn api(&self) -> Api<FederatedWorkload> {
         let client = self.cluster.client.clone();
         Api::namespaced(client, self.key.namespace.as_str())
     }
@@ -397,7 +401,7 @@ impl Round<'_> {
         self.patch(&patch).await
     }
 
-    pub(super) fn annotations(&self, synced: Synced) -> BTreeMap<String, String> {
+    fn annotations(&self, synced: Synced) -> BTreeMap<String, String> {
         let uid = self.object.and_then(|object| object.metadata.uid.clone());
         let name = || format!("{}/{}", self.key.namespace, self.key.name);
         BTreeMap::from([

@@ -2,7 +2,7 @@
 //! settings call a group of jurisdictions.
 //!
 //! The definitions are watched without their schemas, which nothing here reads. A workload is read only after they are known,
-//! and read again when they change ([`super::workloads`]); what they say becomes part of what its author wants.
+//! and read again when they change ([`workloads`](super)); what they say becomes part of what its author wants.
 
 use std::{borrow::Cow, collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -23,8 +23,11 @@ use serde_json::{Value, json};
 use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{convert, spec::spec_of};
-use crate::cluster::{watched::Watched, watching};
+use super::spec::spec_of;
+use crate::{
+    cluster::{watched::Watched, watching},
+    observe::convert,
+};
 
 /// Definitions per page of a list: each may have a schema of a megabyte.
 const PAGE: u32 = 20;
@@ -61,7 +64,7 @@ struct DefinitionVersion {
 
 /// The definitions of this cluster. Cheap to clone; all clones share them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Definitions {
+pub(in crate::observe) struct Definitions {
     watched: Watched<Definition>,
     known: Arc<Mutex<Arc<ScalePaths>>>,
     groups: Arc<Groups>,
@@ -70,7 +73,7 @@ pub(super) struct Definitions {
 
 impl Definitions {
     /// With these groups, and no definition yet.
-    pub(super) fn new(groups: &Groups) -> Self {
+    pub(in crate::observe) fn new(groups: &Groups) -> Self {
         Self {
             groups: Arc::new(groups.clone()),
             ..Self::default()
@@ -78,7 +81,7 @@ impl Definitions {
     }
 
     /// With these owners for a workload that names none.
-    pub(super) fn with_owners(self, owners: Option<&BTreeSet<OwnerName>>) -> Self {
+    pub(in crate::observe) fn with_owners(self, owners: Option<&BTreeSet<OwnerName>>) -> Self {
         Self {
             default_owners: owners.map(|it| it.iter().map(ToString::to_string).collect()),
             ..self
@@ -86,14 +89,14 @@ impl Definitions {
     }
 
     /// Keeps them up to date until `stop`.
-    pub(super) async fn keep(&self, client: &Client, stop: &CancellationToken) {
+    pub(in crate::observe) async fn keep(&self, client: &Client, stop: &CancellationToken) {
         let api: Api<DeserializeGuard<Definition>> = Api::all(client.clone());
         let config = watching().page_size(PAGE);
         self.watched.keep(api, config, stop).await;
     }
 
     /// Waits until they are known, for a bounded time.
-    pub(super) async fn known(&self) {
+    pub(in crate::observe) async fn known(&self) {
         if timeout(KNOWN_WITHIN, self.watched.completed())
             .await
             .is_err()
@@ -106,7 +109,7 @@ impl Definitions {
     }
 
     /// Changes whenever any definition changes.
-    pub(super) fn changes(&self) -> watch::Receiver<u64> {
+    pub(in crate::observe) fn changes(&self) -> watch::Receiver<u64> {
         self.watched.version()
     }
 
@@ -125,7 +128,7 @@ impl Definitions {
     }
 
     /// The specification that an object asks for, in a federation of this level. `before` is what the ledger has of it.
-    pub(super) fn spec_of(
+    pub(in crate::observe) fn spec_of(
         &self,
         spec: &FederatedWorkloadSpec,
         namespace: &Namespace,
@@ -191,7 +194,7 @@ mod tests {
         assert_eq!(names, ["render-0", "render-1"]);
         assert_eq!(spec.placement.domicile, places);
         // What other clusters of the owner have is the same.
-        let copy = crate::observe::spec::object_of(&spec);
+        let copy = crate::observe::workloads::spec::object_of(&spec);
         assert_eq!(
             definitions
                 .spec_of(&copy, &namespace, None, Level::NEWEST)

@@ -39,7 +39,7 @@ use crate::{
 const KEPT_FOR: Duration = Duration::from_mins(1);
 
 /// Answers until `stop`.
-pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
+pub(in crate::observe) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
     let (objects, agenda) = (Watched::<Inspection>::default(), Agenda::new());
     objects.tell(&agenda);
     // The leader answers one question at a time, and the uplink queues only a few.

@@ -52,7 +52,7 @@ enum Answer {
 }
 
 /// Observes until `stop`.
-pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
+pub(in crate::observe) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
     let (secrets, agenda) = (Watched::<Secret>::default(), Agenda::new());
     secrets.tell(&agenda);
     let requested = format!(

@@ -12,16 +12,16 @@ use parking_lot::Mutex;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    answered::{AnsweredRequests, PROPOSE_AGAIN},
-    problems::{Problem, Problems},
-};
 use crate::{
     cluster::{
         CallError, Cluster,
         agenda::{Agenda, Next},
         merging, optional,
         watched::{ObjectKey, Watched},
+    },
+    observe::{
+        answered::{AnsweredRequests, PROPOSE_AGAIN},
+        problems::{Problem, Problems},
     },
     uplink::Uplink,
 };
@@ -30,7 +30,7 @@ use crate::{
 const REMOVALS: usize = 8;
 
 /// Observes until `stop`.
-pub(super) async fn run(
+pub(in crate::observe) async fn run(
     cluster: &Cluster,
     uplink: &Uplink,
     federations: &Watched<Federation>,

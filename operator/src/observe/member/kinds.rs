@@ -19,12 +19,12 @@ use kube::{
 use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    definitions::Definitions,
-    level::{changes, level},
-};
 use crate::{
     cluster::{CallError, agenda::backoff, bounded},
+    observe::{
+        level::{changes, level},
+        workloads::definitions::Definitions,
+    },
     uplink::Uplink,
 };
 
@@ -39,7 +39,7 @@ const SETTLING: [Duration; 3] = [
 const LOOK_AGAIN: Duration = Duration::from_mins(5);
 
 /// Observes until `stop`.
-pub(super) async fn run(
+pub(in crate::observe) async fn run(
     client: &Client,
     uplink: &Uplink,
     definitions: &Definitions,

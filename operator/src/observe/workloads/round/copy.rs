@@ -9,13 +9,13 @@ use kube::{
     runtime::events::{Event, EventType},
 };
 
-use super::{
-    edit::{Eviction, Synced},
-    round::{Round, RoundError, Step},
-    spec::{object_of, spec_of},
-};
-use crate::cluster::{
-    CallError, Cluster, agenda::Next, bounded, creating, optional, publish_event,
+use super::{Round, RoundError, Step};
+use crate::{
+    cluster::{CallError, Cluster, agenda::Next, bounded, creating, optional, publish_event},
+    observe::workloads::{
+        edit::{Eviction, Synced},
+        spec::{object_of, spec_of},
+    },
 };
 
 impl Round<'_> {
@@ -136,7 +136,11 @@ impl Round<'_> {
         self.publish(object, event).await;
     }
 
-    pub(super) async fn publish(&self, object: &FederatedWorkload, event: Event) {
+    pub(in crate::observe::workloads) async fn publish(
+        &self,
+        object: &FederatedWorkload,
+        event: Event,
+    ) {
         let reference = object.object_ref(&());
         let recorder = Cluster::new_recorder(&self.cluster.client, &self.cluster.member);
         if let Err(error) = publish_event(self.cluster, &recorder, event, reference).await {

@@ -3,9 +3,9 @@
 use hanse_core::{checkup::Checkup, inquiry::Answer, slice::Slice};
 use kube::Client;
 
-use super::rights::may;
 use crate::{
     cluster::CallError,
+    observe::member::rights::may,
     peer::{Peers, reachability::survey},
 };
 

@@ -23,9 +23,9 @@ use tokio::{
 };
 use tracing::warn;
 
-use super::level::level;
 use crate::{
     cluster::{CallError, Failures, bounded},
+    observe::level::level,
     uplink::Uplink,
 };
 
@@ -47,7 +47,7 @@ struct Published {
 }
 
 /// Publishes until it is dropped. `crds` counts the changes of CRDs.
-pub(super) async fn run(client: &Client, uplink: &Uplink, crds: watch::Receiver<u64>) {
+pub(in crate::observe) async fn run(client: &Client, uplink: &Uplink, crds: watch::Receiver<u64>) {
     let mut slices = uplink.slice();
     let mut published = None;
     let mut failures = Failures::default();
@@ -164,7 +164,7 @@ async fn is_allowed(
 }
 
 /// Whether this operator has a right in the whole cluster.
-pub(super) async fn may(
+pub(in crate::observe) async fn may(
     client: &Client,
     verb: &str,
     group: &str,

@@ -61,7 +61,7 @@ impl TermsSender {
         &self.hosting
     }
 
-    pub(super) fn attributes(&self) -> &watch::Sender<Option<Arc<Attributes>>> {
+    pub(in crate::observe) fn attributes(&self) -> &watch::Sender<Option<Arc<Attributes>>> {
         &self.attributes
     }
 

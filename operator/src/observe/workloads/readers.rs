@@ -12,8 +12,9 @@ use hanse_core::{
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::{problems::Notes, sealing::circle_of};
+use super::sealing::circle_of;
 use crate::{
+    observe::problems::Notes,
     seal::{Circles, SealError},
     uplink::Uplink,
 };
@@ -32,7 +33,7 @@ pub struct CircleReaders {
 }
 
 /// Follows the slices. Ends with the uplink.
-pub(super) async fn keep(
+pub(in crate::observe) async fn keep(
     uplink: &Uplink,
     circles: &Circles,
     notes: &Notes<WorkloadKey, CircleReaders>,

@@ -31,7 +31,7 @@ use crate::{
 const STATUS_WITHIN: Duration = Duration::from_secs(8);
 
 /// Observes until `stop`.
-pub(super) async fn run(
+pub(in crate::observe) async fn run(
     cluster: &Cluster,
     uplink: &Uplink,
     federations: &Watched<Federation>,

@@ -17,11 +17,11 @@ use crate::{
 };
 
 /// Seals the specifications of this cluster. In each method `stored` is the workload in the ledger, with a verified signature.
-pub(super) struct Sealing<'a> {
+pub(in crate::observe) struct Sealing<'a> {
     cluster: &'a Cluster,
     uplink: &'a Uplink,
-    pub(super) circles: Circles,
-    pub(super) shareable: Shareable,
+    pub(in crate::observe) circles: Circles,
+    pub(in crate::observe) shareable: Shareable,
 }
 
 /// A specification without its values.
@@ -62,7 +62,7 @@ fn stored_reference(stored: &WorkloadSpec, reference: &Manifest) -> Option<Manif
 }
 
 impl<'a> Sealing<'a> {
-    pub(super) fn new(cluster: &'a Cluster, uplink: &'a Uplink) -> Self {
+    pub(in crate::observe) fn new(cluster: &'a Cluster, uplink: &'a Uplink) -> Self {
         Self {
             cluster,
             uplink,
@@ -128,7 +128,7 @@ impl<'a> Sealing<'a> {
     }
 
     /// The specification for a question. A question shares no key, so values for another audience are withheld.
-    pub(super) async fn for_question(
+    pub(in crate::observe) async fn for_question(
         &self,
         key: &WorkloadKey,
         mut written: WorkloadSpec,

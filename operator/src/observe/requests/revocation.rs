@@ -10,20 +10,20 @@ use hanse_crds::{Member, condition::REVOCATION_REJECTED, names};
 use kube::ResourceExt;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    answered::{AnsweredRequests, PROPOSE_AGAIN},
-    problems::{Problem, Problems},
-};
 use crate::{
     cluster::{
         agenda::{Agenda, Next},
         watched::{ObjectKey, Watched},
     },
+    observe::{
+        answered::{AnsweredRequests, PROPOSE_AGAIN},
+        problems::{Problem, Problems},
+    },
     uplink::Uplink,
 };
 
 /// Observes until `stop`.
-pub(super) async fn run(
+pub(in crate::observe) async fn run(
     uplink: &Uplink,
     members: &Watched<Member>,
     problems: &Problems<MemberName>,

@@ -19,14 +19,14 @@ use crate::cluster::{
 
 /// The shareable objects of this cluster.
 #[derive(Default)]
-pub(super) struct Shareable {
+pub(in crate::observe) struct Shareable {
     secrets: Watched<Secret>,
     maps: Watched<ConfigMap>,
 }
 
 impl Shareable {
     /// Watches until `stop`.
-    pub(super) async fn keep(&self, client: &Client, stop: &CancellationToken) {
+    pub(in crate::observe) async fn keep(&self, client: &Client, stop: &CancellationToken) {
         let labelled = || watching().labels(&format!("{}={}", names::SHAREABLE_LABEL, names::TRUE));
         let secrets = self
             .secrets

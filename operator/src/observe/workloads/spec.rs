@@ -15,7 +15,7 @@ use hanse_crds::{
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
-use super::convert::{self, Convert, expression, written_expression};
+use crate::observe::convert::{self, Convert, expression, written_expression};
 
 /// The specification of an object, in the ledger's types.
 pub(crate) fn spec_of(

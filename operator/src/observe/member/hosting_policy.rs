@@ -1,7 +1,7 @@
 //! The grants of this cluster: what its owner allows other owners to run here.
 //!
 //! The grants of all `HostingPolicy` objects, in the order of their names, are published twice: at once to the host's
-//! own enforcement ([`Terms`](super::Terms)), and through the ledger to the planner. The first never waits for the
+//! own enforcement ([`Terms`](super::terms::Terms)), and through the ledger to the planner. The first never waits for the
 //! second. Nothing is published until the watch has read the first list.
 
 use std::sync::Arc;
@@ -20,15 +20,18 @@ use hanse_crds::{Grant as WrittenGrant, GrantedKind, HostingPolicy, PodSecurity 
 use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    answered::PROPOSE_AGAIN,
-    level::{changes, level},
-    terms::{Publication, TermsSender},
+use super::terms::{Publication, TermsSender};
+use crate::{
+    cluster::watched::Watched,
+    observe::{
+        answered::PROPOSE_AGAIN,
+        level::{changes, level},
+    },
+    uplink::Uplink,
 };
-use crate::{cluster::watched::Watched, uplink::Uplink};
 
 /// Observes until `stop`.
-pub(super) async fn run(
+pub(in crate::observe) async fn run(
     uplink: &Uplink,
     policies: &Watched<HostingPolicy>,
     terms: &TermsSender,
