@@ -3,6 +3,9 @@
 //! One round per workload: read the object and the slice, decide, execute, and decide again until nothing is left to do. Rounds of one
 //! workload never overlap, so the next round finds in [`Memories`] the writes of the last round even before the watch shows them.
 //!
+//! This file follows an edit from top to bottom. [`run`] watches, and marks the workloads that need a round. [`Observer::step`] gathers
+//! the facts, [`decide`] makes a plan from them, and [`Observer::act`] carries the plan out.
+//!
 //! | part | module | job |
 //! |---|---|---|
 //! | watch | [`definitions`] | knows which custom kinds scale |
@@ -15,17 +18,17 @@
 //! | decision | [`edit`] | decides about one workload; pure |
 //! | execution | [`proven`] | has the voters certify the row that a decision rests on |
 //! | | [`round`] | writes the object, or proposes to the ledger |
-//! | | [`takeover`] | handles `GitOps` objects |
+//! | | [`takeover`] | makes the calls that `GitOps` objects need |
 //! | | [`renew`], [`pace`] | put an unedited workload again, and limit how often |
 //! | | [`sealing`] | reads references and seals values |
 //! | | [`bundle`] | gives a companion the limits of its main workload |
 //! | | [`editable`] | prepares a copy for `kubectl apply` |
 
-use std::{collections::BTreeSet, fmt::Debug, ops::ControlFlow, sync::Arc};
+use std::{collections::BTreeSet, fmt::Debug, sync::Arc};
 
 use hanse_core::{
     id::{MemberName, WorkloadKey},
-    slice::{OwnedWorkload, Slice},
+    slice::Slice,
 };
 use hanse_crds::FederatedWorkload;
 use k8s_openapi::{
@@ -39,8 +42,10 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     definitions::Definitions,
-    edit::{Decision, Eviction, Memory, Synced, View, Written, decide, newest},
-    gitops::Divergence,
+    edit::{
+        Decision, Eviction, Facts, Memory, Plan, Sealed, Synced, View, Written, decide, newest,
+    },
+    gitops::{Divergence, Standing},
     guest_namespaces::GuestNamespaces,
     memory::Memories,
     readers::CircleReaders,
@@ -87,6 +92,9 @@ const ROUNDS_AT_ONCE: usize = 64;
 /// Steps of one round: guard, put, follow and a conflict in between make four. A round with more is in a loop; it ends
 /// and is retried later.
 const STEPS_PER_ROUND: usize = 8;
+
+/// The end of a round that is retried later.
+const RETRY: Step = Step::Finished(Next::Retry);
 
 /// Observes until `stop`.
 pub(super) async fn run(
@@ -136,31 +144,6 @@ pub(super) async fn run(
         stop.run_until_cancelled(observer.mark_shareable(&agenda)),
         stop.run_until_cancelled(observer.mark_readers(&agenda)),
     );
-}
-
-/// The deletion that also deletes the object of a workload, if nobody deleted the workload. In the home of a workload, deleting its
-/// namespace deletes the workload.
-async fn eviction(
-    cluster: &Cluster,
-    key: &WorkloadKey,
-    is_home: bool,
-) -> Result<Option<Eviction>, CallError> {
-    let definitions: Api<CustomResourceDefinition> = Api::all(cluster.client.clone());
-    if is_deleted(&definitions, FederatedWorkload::crd_name()).await? {
-        return Ok(Some(Eviction::Definition));
-    }
-    let namespaces: Api<Namespace> = Api::all(cluster.client.clone());
-    let goes_with_it = !is_home && is_deleted(&namespaces, key.namespace.as_str()).await?;
-    Ok(goes_with_it.then_some(Eviction::Namespace))
-}
-
-/// Whether a namespace or a definition is being deleted. It exists as long as an object with a finalizer belongs to it.
-async fn is_deleted<K>(api: &Api<K>, name: &str) -> Result<bool, CallError>
-where
-    K: Clone + Debug + DeserializeOwned,
-{
-    let found = optional(api.get_metadata(name)).await?;
-    Ok(found.is_some_and(|found| found.metadata.deletion_timestamp.is_some()))
 }
 
 /// The object of a workload in the local API server.
@@ -227,6 +210,7 @@ impl Observer<'_> {
         }
     }
 
+    /// Takes steps until nothing is left to do about one workload.
     async fn round(&self, at: ObjectKey) -> Next {
         let Some(key) = self.workload_key(&at) else {
             return Next::Done;
@@ -254,51 +238,7 @@ impl Observer<'_> {
         })
     }
 
-    /// Whether a cluster of this owner signed what the leader says of a workload. Written here, it would count as the owner's: whoever edits it
-    /// signs all of it.
-    async fn is_genuine(&self, slice: &Slice, key: &WorkloadKey, owned: &OwnedWorkload) -> bool {
-        let is_genuine = owned.is_signed(key, slice)
-            && match self
-                .authors
-                .accept(slice, key, &owned.home, &owned.proof)
-                .await
-            {
-                Some(is_known) => is_known,
-                None => return false,
-            };
-        let leader = &slice.federation.leader;
-        if !is_genuine && self.doubted.lock().insert(leader.clone()) {
-            tracing::warn!(workload = %key, %leader, "ignoring a workload from the leader: it is not signed by its owner, or requires a newer operator");
-        }
-        is_genuine
-    }
-
-    /// An object as it was read, with the specification that it asks for.
-    fn written(
-        &self,
-        (key, object): (&WorkloadKey, &FederatedWorkload),
-        memory: &Memory,
-        slice: &Slice,
-    ) -> Written {
-        let (owned, level) = (slice.workload(key), slice.federation.level);
-        let before = owned
-            .filter(|owned| !owned.removed)
-            .map(|owned| &*owned.spec);
-        let definitions = self.definitions;
-        let spec = definitions.spec_of(&object.spec, &key.namespace, before, level);
-        let mut written = Written::read(object, &slice.federation.id, spec);
-        if owned.is_some_and(|owned| owned.home != self.cluster.member) {
-            // What this cluster's definitions add to a copy that nobody has edited is no edit.
-            let synced = newest(written.synced, memory.synced).map(|synced| synced.digest);
-            let plain = copied_spec(&object.spec, &key.namespace).ok();
-            if let Some(mut plain) = plain.filter(|plain| synced == Some(plain.digest())) {
-                plain.choose_edition(before, level);
-                written.spec = Ok(plain);
-            }
-        }
-        written
-    }
-
+    /// Reads the slice and the object, gathers the facts, and acts on them.
     async fn step(&self, at: &ObjectKey, key: &WorkloadKey) -> Result<Step, RoundError> {
         let Some(slice) = self.uplink.slice().borrow().clone() else {
             self.memories.wait(at);
@@ -334,12 +274,6 @@ impl Observer<'_> {
             let is_home = owned.home == self.cluster.member;
             written.evicted = eviction(self.cluster, key, is_home).await?;
         }
-        let decision = decide(written.as_ref(), &memory, View::of(&slice, key));
-        let synced = newest(written.as_ref().and_then(|it| it.synced), memory.synced);
-        if let (Decision::Settled, Some(object)) = (&decision, &object) {
-            // An older mark that comes back with an older specification is an edit, such as a rollback from a saved file.
-            self.memories.note_synced(at, object, synced);
-        }
         let round = Round {
             cluster: self.cluster,
             uplink: self.uplink,
@@ -355,88 +289,208 @@ impl Observer<'_> {
             owned,
             object: object.as_deref(),
         };
-        let screened = self.screen_gitops(&round, &slice, written.as_ref(), synced, decision);
-        match Box::pin(screened).await? {
-            ControlFlow::Break(step) => Ok(step),
-            ControlFlow::Continue(decision) => {
-                let decision = self.guests.screen(key.namespace.as_str(), decision);
-                self.act(&round, &slice, decision, synced, written).await
+        let facts = self.facts(&round, &slice, written.as_ref(), &memory);
+        Box::pin(self.act(&round, &slice, facts)).await
+    }
+
+    /// An object as it was read, with the specification that it asks for.
+    fn written(
+        &self,
+        (key, object): (&WorkloadKey, &FederatedWorkload),
+        memory: &Memory,
+        slice: &Slice,
+    ) -> Written {
+        let (owned, level) = (slice.workload(key), slice.federation.level);
+        let before = owned
+            .filter(|owned| !owned.removed)
+            .map(|owned| &*owned.spec);
+        let definitions = self.definitions;
+        let spec = definitions.spec_of(&object.spec, &key.namespace, before, level);
+        let mut written = Written::read(object, &slice.federation.id, spec);
+        if owned.is_some_and(|owned| owned.home != self.cluster.member) {
+            // What this cluster's definitions add to a copy that nobody has edited is no edit.
+            let synced = newest(written.synced, memory.synced).map(|synced| synced.digest);
+            let plain = copied_spec(&object.spec, &key.namespace).ok();
+            if let Some(mut plain) = plain.filter(|plain| synced == Some(plain.digest())) {
+                plain.choose_edition(before, level);
+                written.spec = Ok(plain);
+            }
+        }
+        written
+    }
+
+    /// The facts that need no call to the voters.
+    fn facts<'r>(
+        &self,
+        round: &Round<'r>,
+        slice: &'r Slice,
+        written: Option<&'r Written>,
+        memory: &'r Memory,
+    ) -> Facts<'r> {
+        let key = round.key;
+        let spec = written.and_then(|written| written.spec.as_ref().ok());
+        let applied = round.object.filter(|object| gitops::is_enabled(object));
+        let is_stored_otherwise =
+            spec.is_some_and(|spec| spec.has_secrets() || spec.main_workload(key).is_some());
+        Facts {
+            object: written,
+            memory,
+            view: View::of(slice, key),
+            gitops: applied.map(|object| Standing {
+                is_home: round
+                    .owned
+                    .is_some_and(|owned| owned.home == self.cluster.member),
+                is_recorded: gitops::is_recorded(object),
+                is_handed_over: editable::is_handed_over(object),
+            }),
+            version: None,
+            guest_namespace: self.guest_namespace(key),
+            misspelt_name: spec.and_then(|spec| slice.misspelt_name(key, spec)),
+            sealed: if is_stored_otherwise {
+                Sealed::NotCompared
+            } else {
+                Sealed::AsWritten
+            },
+        }
+    }
+
+    /// The namespace of a workload, if it belongs to a guest.
+    fn guest_namespace<'k>(&self, key: &'k WorkloadKey) -> Option<&'k str> {
+        let namespace = key.namespace.as_str();
+        self.guests.contains(namespace).then_some(namespace)
+    }
+
+    /// Decides, and carries the plan out. A plan that asks for a fact gets it, and asks for no fact twice.
+    async fn act<'r>(
+        &self,
+        round: &Round<'r>,
+        slice: &Slice,
+        mut facts: Facts<'r>,
+    ) -> Result<Step, RoundError> {
+        let synced = facts.synced();
+        let mut is_certified = false;
+        loop {
+            match decide(&facts) {
+                Plan::FindVersion => {
+                    let Some(version) = Box::pin(self.find_version(round, slice, &facts)).await
+                    else {
+                        return Ok(RETRY);
+                    };
+                    facts.version = Some(version);
+                    // The namespace may have got or lost its label during the calls.
+                    facts.guest_namespace = self.guest_namespace(round.key);
+                }
+                Plan::CompareSealed { base } => {
+                    // The comparison opens the stored values, so the row is certified first.
+                    is_certified = self
+                        .certify(round, slice, &Decision::Overrule { base }, synced)
+                        .await;
+                    if !is_certified {
+                        return Ok(RETRY);
+                    }
+                    facts.sealed = Box::pin(self.compare_sealed(round, &facts)).await;
+                }
+                Plan::Execute(decision) => {
+                    if decision == Decision::Settled {
+                        self.note_unedited(round, synced);
+                    }
+                    if !is_certified && !self.certify(round, slice, &decision, synced).await {
+                        return Ok(RETRY);
+                    }
+                    return self.execute(round, slice, decision, synced).await;
+                }
+                Plan::RefuseName(number) => {
+                    let message = format!(
+                        "`traffic[{number}].host` is in no member's zones and would replace a working name: correct it, or add its zone to the chart value `dns.zones`"
+                    );
+                    self.divergences.set(round.key, None);
+                    round.complain("InvalidSpec", message);
+                    return Ok(RETRY);
+                }
+                Plan::GitOps(action) => {
+                    return Box::pin(self.execute_gitops(round, slice, action, synced)).await;
+                }
             }
         }
     }
 
-    /// Executes a decision if the ledger's word for it is proven. `synced` is the newest mark of the object.
-    async fn act(
+    /// Compares the object's specification, as the ledger would store it, with the ledger's.
+    async fn compare_sealed(&self, round: &Round<'_>, facts: &Facts<'_>) -> Sealed {
+        let Some((owned, spec)) = round.owned.zip(facts.spec()) else {
+            return Sealed::Different;
+        };
+        let sealed = self
+            .sealing
+            .for_question(round.key, spec.clone(), Some(&owned.spec))
+            .await;
+        if sealed.is_ok_and(|sealed| sealed == *owned.spec) {
+            Sealed::Equal
+        } else {
+            Sealed::Different
+        }
+    }
+
+    /// Remembers the mark of an object that equals the ledger. An older mark that comes back with an older specification then counts as
+    /// an edit, such as a rollback from a saved file.
+    fn note_unedited(&self, round: &Round<'_>, synced: Option<Synced>) {
+        if let Some(object) = round.object {
+            self.memories.note_synced(round.at, object, synced);
+        }
+    }
+
+    /// Whether `decision` is proven. An object with such a decision is not left to diverge, so any report of a divergence ends first.
+    async fn certify(
+        &self,
+        round: &Round<'_>,
+        slice: &Slice,
+        decision: &Decision,
+        synced: Option<Synced>,
+    ) -> bool {
+        self.divergences.set(round.key, None);
+        self.is_proven(round, slice, decision, synced).await
+    }
+
+    /// Executes a proven decision, or renews a settled workload if a renewal is due. `synced` is the newest mark of the object.
+    async fn execute(
         &self,
         round: &Round<'_>,
         slice: &Slice,
         decision: Decision,
         synced: Option<Synced>,
-        written: Option<Written>,
     ) -> Result<Step, RoundError> {
-        let key = round.key;
-        if let Decision::Put { spec, .. } = &decision
-            && let Some(number) = slice.misspelt_name(key, spec)
+        if decision == Decision::Settled
+            && synced.is_some()
+            && let Some(step) = Box::pin(self.renew(round, slice, synced)).await?
         {
-            let message = format!(
-                "`traffic[{number}].host` is in no member's zones and would replace a working name: correct it, or add its zone to the chart value `dns.zones`"
-            );
-            round.complain("InvalidSpec", message);
-            return Ok(Step::Finished(Next::Retry));
+            let generation = round.object.and_then(|object| object.metadata.generation);
+            self.accepted.set(round.key, generation);
+            return Ok(step);
         }
-        if !self
-            .is_proven(round, slice, &decision, synced.map(|it| it.generation))
-            .await
-        {
-            return Ok(Step::Finished(Next::Retry));
-        }
-        match (decision, synced, written) {
-            (Decision::Settled, Some(synced), _) => {
-                match Box::pin(self.renew(round, slice, Some(synced))).await? {
-                    Some(step) => {
-                        self.accepted
-                            .set(key, round.object.and_then(|it| it.metadata.generation));
-                        Ok(step)
-                    }
-                    None => round.execute(Decision::Settled).await,
-                }
-            }
-            (overrule @ Decision::Overrule { .. }, _, Some(written)) => {
-                round
-                    .execute(
-                        Box::pin(self.as_stored(round, written))
-                            .await
-                            .unwrap_or(overrule),
-                    )
-                    .await
-            }
-            (decision, ..) => round.execute(decision).await,
-        }
+        round.execute(decision).await
     }
+}
 
-    /// The decision about an object that differs from the ledger only in that its values are in clear, or in the limits of its main
-    /// workload: two clusters apply one file.
-    async fn as_stored(&self, round: &Round<'_>, written: Written) -> Option<Decision> {
-        let (owned, spec) = (
-            round.owned?,
-            written
-                .spec
-                .ok()
-                .filter(|spec| spec.has_secrets() || spec.main_workload(round.key).is_some())?,
-        );
-        let sealed = self
-            .sealing
-            .for_question(round.key, spec.clone(), Some(&owned.spec))
-            .await
-            .ok()?;
-        let put = Decision::Put {
-            base: owned.generation,
-            spec: spec.into(),
-        };
-        (sealed == *owned.spec).then_some(if written.guarded {
-            put
-        } else {
-            Decision::Guard
-        })
+/// The deletion that also deletes the object of a workload, if nobody deleted the workload. In the home of a workload, deleting its
+/// namespace deletes the workload.
+async fn eviction(
+    cluster: &Cluster,
+    key: &WorkloadKey,
+    is_home: bool,
+) -> Result<Option<Eviction>, CallError> {
+    let definitions: Api<CustomResourceDefinition> = Api::all(cluster.client.clone());
+    if is_deleted(&definitions, FederatedWorkload::crd_name()).await? {
+        return Ok(Some(Eviction::Definition));
     }
+    let namespaces: Api<Namespace> = Api::all(cluster.client.clone());
+    let goes_with_it = !is_home && is_deleted(&namespaces, key.namespace.as_str()).await?;
+    Ok(goes_with_it.then_some(Eviction::Namespace))
+}
+
+/// Whether a namespace or a definition is being deleted. It exists as long as an object with a finalizer belongs to it.
+async fn is_deleted<K>(api: &Api<K>, name: &str) -> Result<bool, CallError>
+where
+    K: Clone + Debug + DeserializeOwned,
+{
+    let found = optional(api.get_metadata(name)).await?;
+    Ok(found.is_some_and(|found| found.metadata.deletion_timestamp.is_some()))
 }

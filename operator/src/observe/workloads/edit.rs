@@ -1,7 +1,7 @@
 //! The decision about one `FederatedWorkload`, from the object and the ledger's row.
 //!
-//! Pure: [`Written`] is an object as it was read, [`View`] its row in the slice, [`decide`] a table. `workloads`
-//! executes the decisions.
+//! Pure: [`decide`] turns [`Facts`] into a [`Plan`], which `workloads` executes. Two facts take calls to the voters, so they are
+//! left out at first. If the decision depends on such a fact, the plan asks for it, and the caller decides again.
 //!
 //! # Who wrote last
 //!
@@ -34,7 +34,12 @@ use hanse_crds::{FederatedWorkload, names};
 use kube::ResourceExt;
 use tokio::time::Instant;
 
-use super::{gitops::Lag, pace::Pace};
+use super::{
+    gitops::{Action, Lag, Standing, Version},
+    pace::Pace,
+};
+
+mod applied;
 
 /// Annotation on a workload: the federation whose generation [`names::SYNCED_ANNOTATION`] names.
 pub(crate) const FEDERATION_ANNOTATION: &str = "hanse.dev/federation";
@@ -173,13 +178,74 @@ impl<'a> View<'a> {
     }
 
     /// Whether the ledger may lack what was committed at this generation, though nobody removed it.
-    pub(super) fn may_lack(&self, generation: Generation) -> bool {
+    fn may_lack(&self, generation: Generation) -> bool {
         let succession = self.succession;
         succession.is_some_and(|it| (it.lacks..it.index).contains(&generation.0))
     }
 }
 
-/// The decision about one workload.
+/// The input of [`decide`].
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Facts<'a> {
+    /// `None` only if the API server certainly has no such object.
+    pub(super) object: Option<&'a Written>,
+    pub(super) memory: &'a Memory,
+    pub(super) view: View<'a>,
+    /// `None` unless the object has the annotation `hanse.dev/gitops`.
+    pub(super) gitops: Option<Standing>,
+    /// `None` until [`Plan::FindVersion`] has asked for the version.
+    pub(super) version: Option<Version>,
+    /// The object's namespace, if it belongs to a guest.
+    pub(super) guest_namespace: Option<&'a str>,
+    /// The position in `traffic` of a host name that is in no zone and would replace a working name.
+    pub(super) misspelt_name: Option<usize>,
+    pub(super) sealed: Sealed,
+}
+
+impl<'a> Facts<'a> {
+    /// The newest mark of the object.
+    pub(super) fn synced(&self) -> Option<Synced> {
+        newest(
+            self.object.and_then(|object| object.synced),
+            self.memory.synced,
+        )
+    }
+
+    /// The object's specification, if it is valid.
+    pub(super) fn spec(&self) -> Option<&'a WorkloadSpec> {
+        self.object?.spec.as_ref().ok()
+    }
+}
+
+/// How the object's specification compares with the ledger's once it is sealed and narrowed to its main workload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sealed {
+    /// It has neither Secrets nor a main workload, so the ledger would store it as it is written.
+    AsWritten,
+    /// [`Plan::CompareSealed`] has not asked for the comparison yet.
+    NotCompared,
+    Equal,
+    /// It differs, or it cannot be sealed now.
+    Different,
+}
+
+/// The result of [`decide`].
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Plan {
+    /// Execute the decision, once the voters have certified the row that it rests on.
+    Execute(Decision),
+    /// Report the host name at this position in `traffic`, and retry: a member may still publish its zone.
+    RefuseName(usize),
+    GitOps(Action),
+    /// Fill in [`Facts::version`], and decide again.
+    FindVersion,
+    /// Fill in [`Facts::sealed`], and decide again. If the specifications differ, the edit on top of `base` is overruled.
+    CompareSealed {
+        base: Generation,
+    },
+}
+
+/// A change of the object or the ledger, or the reason for making no change.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Decision {
     /// Nothing to do.
@@ -218,8 +284,52 @@ impl Decision {
     }
 }
 
-/// The table. `object` is `None` only if the API server certainly has no such object.
-pub(crate) fn decide(object: Option<&Written>, memory: &Memory, view: View<'_>) -> Decision {
+/// Decides about one workload in three stages. Each stage may replace the decision of the stage before it.
+pub(super) fn decide(facts: &Facts<'_>) -> Plan {
+    let decision = against_ledger(facts.object, facts.memory, facts.view);
+    match applied::plan(facts, decision) {
+        Plan::Execute(decision) => screen(facts, decision),
+        plan => plan,
+    }
+}
+
+/// The last stage: refuses proposals from a guest's namespace or with a misspelt name, and looks again at an overruled edit.
+fn screen(facts: &Facts<'_>, decision: Decision) -> Plan {
+    match (decision, facts.guest_namespace, facts.misspelt_name) {
+        (Decision::Guard | Decision::Put { .. }, Some(namespace), _) => {
+            let label = names::GUEST_LABEL;
+            Plan::Execute(Decision::Invalid {
+                message: format!(
+                    "namespace '{namespace}' belongs to a guest (label `{label}`); create the workload in another namespace"
+                ),
+            })
+        }
+        (Decision::Put { .. }, None, Some(number)) => Plan::RefuseName(number),
+        (Decision::Overrule { base }, ..) => overrule(facts, base),
+        (decision, ..) => Plan::Execute(decision),
+    }
+}
+
+/// Overrules an edit, unless it differs from the ledger only in that its values are in clear, or in the limits of its main workload.
+/// In that case two clusters have applied the same file.
+fn overrule(facts: &Facts<'_>, base: Generation) -> Plan {
+    match (facts.sealed, facts.object, facts.view.owned) {
+        (Sealed::NotCompared, ..) => Plan::CompareSealed { base },
+        (Sealed::Equal, Some(Written { guarded: false, .. }), _) => Plan::Execute(Decision::Guard),
+        (Sealed::Equal, Some(Written { spec: Ok(spec), .. }), Some(owned)) => {
+            Plan::Execute(Decision::Put {
+                base: owned.generation,
+                spec: Box::new(spec.clone()),
+            })
+        }
+        (Sealed::AsWritten | Sealed::Equal | Sealed::Different, ..) => {
+            Plan::Execute(Decision::Overrule { base })
+        }
+    }
+}
+
+/// The first stage: compares the object with the ledger's row.
+fn against_ledger(object: Option<&Written>, memory: &Memory, view: View<'_>) -> Decision {
     if view.index < memory.decided {
         return Decision::Wait;
     }
@@ -348,12 +458,7 @@ fn with_spec(
     }
 }
 
-pub(super) fn propose(
-    object: &Written,
-    base: Generation,
-    memory: &Memory,
-    spec: &WorkloadSpec,
-) -> Decision {
+fn propose(object: &Written, base: Generation, memory: &Memory, spec: &WorkloadSpec) -> Decision {
     match &memory.rejected {
         Some((digest, message)) if *digest == spec.digest() => Decision::Invalid {
             message: message.clone(),

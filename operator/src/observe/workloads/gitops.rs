@@ -1,8 +1,8 @@
-//! The decision about a workload that several clusters apply from one repository (annotation `hanse.dev/gitops`). Pure.
+//! The state of a workload that several clusters apply from one repository (annotation `hanse.dev/gitops`). Pure.
 //!
 //! A `GitOps` controller reverts every change to its object, and that revert would count as an edit. So the operator never rewrites or
 //! deletes such an object. Only the home proposes its edits. Another cluster proposes an edit if the ledger has never had that version and
-//! the home cannot apply it, and so becomes the home.
+//! the home cannot apply it, and so becomes the home. [`decide`](super::edit::decide) applies these rules.
 
 use std::{sync::Arc, time::Duration};
 
@@ -101,6 +101,55 @@ pub(super) enum Turn {
     TakeOver,
     /// For this long, or until the home is lost. `None` is without a limit.
     Wait(Option<Duration>),
+}
+
+/// The facts about a `GitOps` object that need no call.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Standing {
+    /// This cluster is the workload's home.
+    pub(super) is_home: bool,
+    /// The object's annotation says that the ledger has, or has had, its `spec`.
+    pub(super) is_recorded: bool,
+    /// The operator has handed the object's fields over to its controller.
+    pub(super) is_handed_over: bool,
+}
+
+/// The place of an object's `spec` in the ledger's history. Finding it takes calls to the voters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Version {
+    /// The ledger has the `spec` now.
+    Current,
+    /// The ledger has had the `spec`, and the object's annotation says so.
+    Recorded,
+    /// The ledger has had the `spec`, and the object's annotation does not say so yet.
+    Earlier,
+    /// The ledger is not known to have had the `spec`.
+    New(Turn),
+}
+
+/// A step that only `GitOps` objects take. No action changes the object's `spec`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Action {
+    /// The object has the ledger's generation: forget the earlier versions, and settle.
+    CatchUp {
+        /// The digest shows that the object has no edit. Otherwise only the annotation shows that.
+        is_unedited: bool,
+        /// If this is false, the annotation is written before the object settles.
+        is_recorded: bool,
+    },
+    /// Hand the object's fields over to its controller.
+    HandOver,
+    /// Annotate the object: the ledger has had its `spec`.
+    Record,
+    /// Annotate the object: its `spec`, which has this digest, is the ledger's version of this generation.
+    Mark {
+        generation: Generation,
+        digest: Digest,
+    },
+    /// Report that the ledger has a later version from this member, and renew that version if a renewal is due.
+    Supersede(MemberName),
+    /// Report the divergence. With a duration, decide again after that time.
+    Leave(Divergence, Option<Duration>),
 }
 
 impl Lag {

@@ -5,7 +5,6 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
 use tokio_util::sync::CancellationToken;
 
-use super::edit::Decision;
 use crate::cluster::{
     agenda::Agenda,
     local::WatchedWorkloads,
@@ -51,17 +50,8 @@ impl GuestNamespaces {
         }
     }
 
-    /// `decision`, unless it would take an object from a guest's namespace into the ledger.
-    pub(super) fn screen(&self, namespace: &str, decision: Decision) -> Decision {
-        let proposes = matches!(decision, Decision::Guard | Decision::Put { .. });
-        if !proposes || self.0.get(&(String::new(), namespace.to_owned())).is_none() {
-            return decision;
-        }
-        let label = names::GUEST_LABEL;
-        Decision::Invalid {
-            message: format!(
-                "namespace '{namespace}' belongs to a guest (label `{label}`); create the workload in another namespace"
-            ),
-        }
+    /// Whether this namespace belongs to a guest.
+    pub(super) fn contains(&self, namespace: &str) -> bool {
+        self.0.get(&(String::new(), namespace.to_owned())).is_some()
     }
 }

@@ -1,25 +1,30 @@
 //! Keeps a leader from overwriting or deleting a `FederatedWorkload` without its owner's signature.
 
 use hanse_core::{
-    id::Generation,
+    id::WorkloadKey,
     slice::{OwnedWorkload, Slice},
     statement::Statement,
 };
 
-use super::{Observer, edit::Decision, round::Round};
+use super::{
+    Observer,
+    edit::{Decision, Synced},
+    round::Round,
+};
 use crate::uplink::Uncertified;
 
 const NOT_IN_LEDGER: &str = "the leader says that this workload is gone, and most voters know of no deletion by its owner, so the object stays: delete it, or remove its annotation 'hanse.dev/synced' to create the workload again";
 
 impl Observer<'_> {
-    /// Whether `decision` rests on more than the leader's word. `synced` is the generation that the object has.
+    /// Whether `decision` rests on more than the leader's word. `synced` is the newest mark of the object.
     pub(super) async fn is_proven(
         &self,
         round: &Round<'_>,
         slice: &Slice,
         decision: &Decision,
-        synced: Option<Generation>,
+        synced: Option<Synced>,
     ) -> bool {
+        let synced = synced.map(|mark| mark.generation);
         if let (Decision::Drop, Some(after)) = (decision, synced) {
             let certified = self
                 .uplink
@@ -50,6 +55,30 @@ impl Observer<'_> {
         let is_newer = || round.object.is_none() || synced.is_some_and(|it| owned.succeeds(it));
         self.is_genuine(slice, round.key, owned).await
             && (is_newer() || self.is_current(round, owned).await)
+    }
+
+    /// Whether a cluster of this owner signed what the leader says of a workload. Written here, it would count as the owner's: whoever edits it
+    /// signs all of it.
+    pub(super) async fn is_genuine(
+        &self,
+        slice: &Slice,
+        key: &WorkloadKey,
+        owned: &OwnedWorkload,
+    ) -> bool {
+        let is_genuine = owned.is_signed(key, slice)
+            && match self
+                .authors
+                .accept(slice, key, &owned.home, &owned.proof)
+                .await
+            {
+                Some(is_known) => is_known,
+                None => return false,
+            };
+        let leader = &slice.federation.leader;
+        if !is_genuine && self.doubted.lock().insert(leader.clone()) {
+            tracing::warn!(workload = %key, %leader, "ignoring a workload from the leader: it is not signed by its owner, or requires a newer operator");
+        }
+        is_genuine
     }
 
     /// Whether most voters have `owned` as the workload's current version.

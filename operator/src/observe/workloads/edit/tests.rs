@@ -1,6 +1,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use hanse_core::{
@@ -16,6 +17,7 @@ use super::*;
 use crate::observe::{
     fixture::{signed, slice},
     workloads::{
+        gitops::{Divergence, Turn},
         memory::Memories,
         spec::{object_of, spec_of},
     },
@@ -100,6 +102,45 @@ fn removing(lease_held: bool) -> OwnedWorkload {
     }
 }
 
+/// The facts about an object without `GitOps`, Secrets or host names, in a namespace of its owner.
+fn plain<'a>(object: Option<&'a Written>, memory: &'a Memory, view: View<'a>) -> Facts<'a> {
+    Facts {
+        object,
+        memory,
+        view,
+        gitops: None,
+        version: None,
+        guest_namespace: None,
+        misspelt_name: None,
+        sealed: Sealed::AsWritten,
+    }
+}
+
+/// The decision from [`plain`] facts.
+fn plainly(object: Option<&Written>, memory: &Memory, view: View<'_>) -> Decision {
+    match decide(&plain(object, memory, view)) {
+        Plan::Execute(decision) => decision,
+        plan => panic!("plain facts led to {plan:?}"),
+    }
+}
+
+/// The plan at index 20, after `change` has changed the [`plain`] facts.
+fn planned(
+    object: &Written,
+    owned: Option<&OwnedWorkload>,
+    change: impl FnOnce(&mut Facts<'_>),
+) -> Plan {
+    let memory = Memory::default();
+    let view = View {
+        index: 20,
+        owned,
+        succession: None,
+    };
+    let mut facts = plain(Some(object), &memory, view);
+    change(&mut facts);
+    decide(&facts)
+}
+
 fn decided(object: Option<&Written>, owned: Option<&OwnedWorkload>, index: u64) -> Decision {
     let succession = None;
     let view = View {
@@ -107,7 +148,7 @@ fn decided(object: Option<&Written>, owned: Option<&OwnedWorkload>, index: u64) 
         owned,
         succession,
     };
-    decide(object, &Memory::default(), view)
+    plainly(object, &Memory::default(), view)
 }
 
 fn put(base: u64, replicas: u32) -> Decision {
@@ -197,7 +238,7 @@ fn what_this_process_wrote_is_used_before_the_watch_shows_it() {
         succession: None,
     };
     let seen = object(2, Some(synced(5, 1)));
-    assert_eq!(decide(Some(&seen), &memory, view), Decision::Settled);
+    assert_eq!(plainly(Some(&seen), &memory, view), Decision::Settled);
 }
 
 #[test]
@@ -291,9 +332,9 @@ fn after_a_removal_was_accepted_an_older_slice_does_not_restore_the_workload() {
         owned: Some(&owned),
         succession: None,
     };
-    assert_eq!(decide(None, &memory, view(11)), Decision::Wait);
+    assert_eq!(plainly(None, &memory, view(11)), Decision::Wait);
     assert_eq!(
-        decide(Some(&object(1, None)), &memory, view(11)),
+        plainly(Some(&object(1, None)), &memory, view(11)),
         Decision::Wait
     );
 }
@@ -319,7 +360,7 @@ fn an_invalid_object_is_reported_and_not_proposed() {
     assert_eq!(
         [
             decided(Some(&invalid), None, 20),
-            decide(Some(&object(1, None)), &rejected, view)
+            plainly(Some(&object(1, None)), &rejected, view)
         ],
         [
             Decision::Invalid {
@@ -427,7 +468,7 @@ fn what_a_ledger_that_went_on_alone_lacks_is_proposed_again_and_what_it_had_is_n
             owned,
             succession: Some(Succession { index, by, lacks }),
         };
-        decide(Some(object), &Memory::default(), view)
+        plainly(Some(object), &Memory::default(), view)
     };
     let lost = object(2, Some(synced(101, 2)));
     assert_eq!(decided(&lost, None), put(0, 2));
@@ -439,4 +480,165 @@ fn what_a_ledger_that_went_on_alone_lacks_is_proposed_again_and_what_it_had_is_n
     assert_eq!(decided(&removed, None), Decision::Drop);
     let removed_since = object(2, Some(synced(index, 2)));
     assert_eq!(decided(&removed_since, None), Decision::Drop);
+}
+
+fn unguarded(object: &Written) -> Written {
+    Written {
+        guarded: false,
+        ..object.clone()
+    }
+}
+
+fn refused_for_guest() -> Plan {
+    let label = names::GUEST_LABEL;
+    Plan::Execute(Decision::Invalid {
+        message: format!(
+            "namespace 'shop' belongs to a guest (label `{label}`); create the workload in another namespace"
+        ),
+    })
+}
+
+#[test]
+fn a_guests_namespace_and_then_a_misspelt_name_stop_a_proposal_and_nothing_else() {
+    let edited = object(2, Some(synced(5, 1)));
+    let bare = unguarded(&edited);
+    let unedited = object(1, Some(synced(5, 1)));
+    let row = owned(5, 1);
+    let guest = Some("shop");
+    for (written, guest_namespace, misspelt_name, expected) in [
+        (&edited, guest, None, refused_for_guest()),
+        (&bare, guest, None, refused_for_guest()),
+        (&edited, guest, Some(1), refused_for_guest()),
+        (&edited, None, Some(1), Plan::RefuseName(1)),
+        (&bare, None, Some(1), Plan::Execute(Decision::Guard)),
+        (&unedited, guest, Some(1), Plan::Execute(Decision::Settled)),
+    ] {
+        let plan = planned(written, Some(&row), |facts| {
+            facts.guest_namespace = guest_namespace;
+            facts.misspelt_name = misspelt_name;
+        });
+        assert_eq!(plan, expected);
+    }
+}
+
+#[test]
+fn an_edit_that_equals_the_ledger_once_it_is_sealed_is_not_overruled() {
+    let late = object(2, Some(synced(5, 1)));
+    let bare = unguarded(&late);
+    let timely = object(2, Some(synced(7, 3)));
+    let row = owned(7, 3);
+    let base = Generation(5);
+    for (written, sealed, expected) in [
+        (&late, Sealed::NotCompared, Plan::CompareSealed { base }),
+        (
+            &late,
+            Sealed::Different,
+            Plan::Execute(Decision::Overrule { base }),
+        ),
+        (&late, Sealed::Equal, Plan::Execute(put(7, 2))),
+        (&bare, Sealed::Equal, Plan::Execute(Decision::Guard)),
+        // Only an overruled edit asks for the comparison.
+        (&timely, Sealed::NotCompared, Plan::Execute(put(7, 2))),
+    ] {
+        let plan = planned(written, Some(&row), |facts| facts.sealed = sealed);
+        assert_eq!(plan, expected);
+    }
+}
+
+/// A `GitOps` object outside the home, with a commit that is not recorded.
+const ELSEWHERE: Standing = Standing {
+    is_home: false,
+    is_recorded: false,
+    is_handed_over: true,
+};
+
+#[test]
+fn a_gitops_object_asks_for_its_version_only_if_no_other_fact_decides() {
+    let unedited = object(1, Some(synced(5, 1)));
+    let edited = object(2, Some(synced(5, 1)));
+    let bare = unguarded(&edited);
+    let ahead = object(2, Some(synced(30, 2)));
+    let deleting = Written {
+        deleting: true,
+        ..edited.clone()
+    };
+    let row = owned(5, 1);
+    let home = Standing {
+        is_home: true,
+        ..ELSEWHERE
+    };
+    let recorded = Standing {
+        is_recorded: true,
+        ..ELSEWHERE
+    };
+    let kept = Standing {
+        is_handed_over: false,
+        ..ELSEWHERE
+    };
+    let catch_up = |is_unedited, is_recorded| {
+        Plan::GitOps(Action::CatchUp {
+            is_unedited,
+            is_recorded,
+        })
+    };
+    let seen = Generation(5);
+    for (written, standing, expected) in [
+        (&unedited, home, catch_up(true, false)),
+        (&unedited, recorded, catch_up(true, true)),
+        (&edited, recorded, catch_up(false, true)),
+        (&edited, home, Plan::Execute(put(5, 2))),
+        (&ahead, ELSEWHERE, Plan::Execute(Decision::Wait)),
+        (
+            &deleting,
+            ELSEWHERE,
+            Plan::Execute(Decision::Remove { seen }),
+        ),
+        (&bare, kept, Plan::Execute(Decision::Guard)),
+        (&edited, kept, Plan::GitOps(Action::HandOver)),
+        (&edited, ELSEWHERE, Plan::FindVersion),
+    ] {
+        let plan = planned(written, Some(&row), |facts| facts.gitops = Some(standing));
+        assert_eq!(plan, expected);
+    }
+}
+
+#[test]
+fn a_gitops_object_is_neither_rewritten_nor_deleted_and_is_proposed_only_in_its_turn() {
+    let edited = object(2, Some(synced(5, 1)));
+    let row = owned(7, 3);
+    let live = Some(&row);
+    let rest = Some(Duration::from_mins(1));
+    let waits = Some(Version::New(Turn::Wait(rest)));
+    let takes_over = Some(Version::New(Turn::TakeOver));
+    let mark = Action::Mark {
+        generation: Generation(7),
+        digest: spec(2).digest(),
+    };
+    let supersede = Action::Supersede(row.home.clone());
+    let await_home = Action::Leave(Divergence::WaitingForHome(row.home.clone()), rest);
+    let outlive = |rest| Plan::GitOps(Action::Leave(Divergence::DeletedElsewhere, rest));
+    for (owned, version, expected) in [
+        (live, None, Plan::FindVersion),
+        (live, Some(Version::Current), Plan::GitOps(mark)),
+        (live, Some(Version::Recorded), Plan::GitOps(supersede)),
+        (live, Some(Version::Earlier), Plan::GitOps(Action::Record)),
+        (live, waits, Plan::GitOps(await_home)),
+        (live, takes_over, Plan::Execute(put(7, 2))),
+        (None, None, Plan::FindVersion),
+        (None, Some(Version::Recorded), outlive(None)),
+        (None, waits, outlive(rest)),
+        (None, takes_over, Plan::Execute(put(0, 2))),
+    ] {
+        let plan = planned(&edited, owned, |facts| {
+            facts.gitops = Some(ELSEWHERE);
+            facts.version = version;
+        });
+        assert_eq!(plan, expected);
+    }
+    let of_guest = planned(&edited, live, |facts| {
+        facts.gitops = Some(ELSEWHERE);
+        facts.version = takes_over;
+        facts.guest_namespace = Some("shop");
+    });
+    assert_eq!(of_guest, refused_for_guest());
 }
