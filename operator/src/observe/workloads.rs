@@ -187,7 +187,7 @@ impl Observer<'_> {
                         |slice: &Slice| slice.members.get(&self.cluster.member).map(|row| row.key);
                     if newest.federation.level != seen.federation.level || key(newest) != key(seen)
                     {
-                        // What was refused or left out for the level before may be asked for now.
+                        // The requests and fields that the earlier level ruled out may be proposed now.
                         self.memories.forget_refused();
                         agenda.mark_all(self.objects.keys());
                     }
@@ -242,7 +242,7 @@ impl Observer<'_> {
     async fn step(&self, at: &ObjectKey, key: &WorkloadKey) -> Result<Step, RoundError> {
         let Some(slice) = self.uplink.slice().borrow().clone() else {
             self.memories.wait(at);
-            // The first slice may have arrived since, and with it the end of what waited before.
+            // The first slice may have arrived since, and the waiting objects may have been marked before this object was added.
             let arrived = self.uplink.slice().borrow().is_some();
             return Ok(if arrived {
                 Step::Again
@@ -266,7 +266,7 @@ impl Observer<'_> {
         let memory = self.memories.recall(at, object.as_deref());
         let owned = slice.workload(key);
         let object_here = object.as_deref();
-        let mut written = object_here.map(|it| self.written((key, it), &memory, &slice));
+        let mut written = object_here.map(|object| self.written((key, object), &memory, &slice));
         if let (Some(written), Some(owned)) = (&mut written, owned)
             && written.deleting
             && written.guarded
@@ -300,7 +300,8 @@ impl Observer<'_> {
         memory: &Memory,
         slice: &Slice,
     ) -> Written {
-        let (owned, level) = (slice.workload(key), slice.federation.level);
+        let owned = slice.workload(key);
+        let level = slice.federation.level;
         let before = owned
             .filter(|owned| !owned.removed)
             .map(|owned| &*owned.spec);
@@ -308,7 +309,7 @@ impl Observer<'_> {
         let spec = definitions.spec_of(&object.spec, &key.namespace, before, level);
         let mut written = Written::read(object, &slice.federation.id, spec);
         if owned.is_some_and(|owned| owned.home != self.cluster.member) {
-            // What this cluster's definitions add to a copy that nobody has edited is no edit.
+            // The fields that this cluster's definitions add to an unedited copy are no edit.
             let synced = newest(written.synced, memory.synced).map(|synced| synced.digest);
             let plain = copied_spec(&object.spec, &key.namespace).ok();
             if let Some(mut plain) = plain.filter(|plain| synced == Some(plain.digest())) {

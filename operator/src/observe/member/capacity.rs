@@ -3,11 +3,11 @@
 //! ```text
 //!  watch of nodes  ─┐
 //!  watch of pods   ─┤
-//!  watch of quotas ─┼─► measure ─► at most one report per second, and only one that differs from the last
+//!  watch of quotas ─┼─► measure ─► at most one report per second, and only if it differs from the last
 //!  slice, reports  ─┘   (hanse-core)
 //! ```
 //!
-//! While a list is incomplete nothing is reported, and the last report stays: what is missing in a list is not free. Pods that have
+//! While a list is incomplete nothing is reported, and the last report stays: an incomplete list would show used capacity as free. Pods that have
 //! ended are not in the watch.
 //!
 //! Of a cluster that gets more nodes when pods wait for them, only the quotas are watched.
@@ -51,7 +51,7 @@ const NODES: &str = "nodes";
 const PODS: &str = "pods";
 const QUOTAS: &str = "quotas";
 
-/// Leaves out what runs no longer.
+/// Leaves out the pods that have ended.
 const NOT_ENDED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
 /// Reports how much this cluster can still run, until `stop`.
@@ -65,7 +65,7 @@ pub async fn report_capacity(
     stop.run_until_cancelled(reporter.run(client)).await;
 }
 
-/// What a watch says.
+/// An event of a watch.
 enum Seen {
     Node(watcher::Event<DynamicObject>),
     Pod(watcher::Event<DynamicObject>),
@@ -97,7 +97,8 @@ impl<'a> Reporter<'a> {
 
     async fn run(mut self, client: &Client) {
         let mut events = pin!(self.watch(client));
-        let (mut slice, mut reports) = (self.uplink.slice(), self.uplink.report_changes());
+        let mut slice = self.uplink.slice();
+        let mut reports = self.uplink.report_changes();
         let mut next = Instant::now();
         let mut is_due = false;
         loop {
@@ -120,7 +121,7 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// What happens to all that is measured.
+    /// The events of all measured objects.
     fn watch(&mut self, client: &Client) -> impl Stream<Item = Seen> + use<> {
         let all = watching;
         let quotas = events::<v1::ResourceQuota>(client, all()).map(Seen::Quota);
@@ -177,15 +178,16 @@ impl<'a> Reporter<'a> {
     fn set_quota(&mut self, quota: &DynamicObject, exists: bool) {
         let DynamicObject { metadata, data, .. } = quota;
         let named = [&metadata.namespace, &metadata.name];
-        let [namespace, name] = named.map(|it| it.as_deref().unwrap_or_default());
+        let [namespace, name] = named.map(|part| part.as_deref().unwrap_or_default());
         self.measure
             .set_quota((namespace, name), exists.then_some(data));
     }
 
-    /// Reports what is measured. Returns when to do so again though nothing changes.
+    /// Reports the measured capacity. Returns the time of the next report that is due even without a change.
     fn report(&mut self) -> Option<Instant> {
         let now = self.started.elapsed();
-        let (mut waiting, mut quotas) = (self.measure.waiting(), BTreeMap::new());
+        let mut waiting = self.measure.waiting();
+        let mut quotas = BTreeMap::new();
         if let Some(slice) = self.uplink.slice().borrow().as_ref() {
             let reports = self.uplink.reports();
             waiting.extend(absent_pods(slice, &reports));
@@ -202,7 +204,7 @@ impl<'a> Reporter<'a> {
         let (covers, again) = self.covered.covers(now);
         if self.incomplete.is_empty() {
             self.uplink.report_capacity(match self.measure.shapes() {
-                // A cluster without nodes runs its pods elsewhere, or is not one that pods are seen in.
+                // A cluster without nodes runs its pods elsewhere, or does not show its pods.
                 None if quotas.is_empty() => OwnCapacity::Elastic,
                 shapes => OwnCapacity::Measured(Arc::new(Capacity {
                     covers,
@@ -229,7 +231,7 @@ fn absent_pods(slice: &Slice, reports: &Reports) -> Demands {
     absent.take(MAX_ABSENT).flatten().take(MAX_ABSENT).collect()
 }
 
-/// What happens to the objects of kind `K`.
+/// The events of the objects of kind `K`.
 fn events<K: kube::Resource<DynamicType = ()>>(
     client: &Client,
     config: watcher::Config,

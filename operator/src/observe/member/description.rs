@@ -69,8 +69,10 @@ impl Own<'_> {
 
     async fn keep(&self) {
         self.members.completed().await;
-        let (mut objects, mut slices) = (self.members.version(), self.uplink.slice());
-        let (mut last, mut failures) = (None, 0);
+        let mut objects = self.members.version();
+        let mut slices = self.uplink.slice();
+        let mut last = None;
+        let mut failures = 0;
         loop {
             objects.borrow_and_update();
             slices.borrow_and_update();
@@ -127,7 +129,7 @@ impl Own<'_> {
         }
     }
 
-    /// What it tells of its memory. Below its level nobody could read that.
+    /// The memory that this member publishes. A federation below the level of that field could not read it.
     fn memory_at(&self, slice: Option<&Slice>) -> u64 {
         let is_known = level(slice) >= Level::BOUNDED_OWNERS;
         if is_known { self.memory } else { 0 }

@@ -1,4 +1,4 @@
-//! The grants of this cluster: what its owner allows other owners to run here.
+//! The grants of this cluster: its owner's permissions for other owners to run workloads here.
 //!
 //! The grants of all `HostingPolicy` objects, in the order of their names, are published twice: at once to the host's
 //! own enforcement ([`Terms`](super::terms::Terms)), and through the ledger to the planner. The first never waits for the
@@ -111,7 +111,9 @@ pub(crate) fn named_grants(policies: &Watched<HostingPolicy>) -> Vec<NamedGrant>
 fn hosting(policies: &Watched<HostingPolicy>) -> Hosting {
     let mut hosting = Hosting::default();
     for ((_, name), policy) in policies.all() {
-        match policy.and_then(|it| grants_with_rules(&it).map_err(|error| error.to_string())) {
+        match policy
+            .and_then(|policy| grants_with_rules(&policy).map_err(|error| error.to_string()))
+        {
             Ok(grants) => hosting.grants.extend(grants),
             Err(error) => {
                 hosting.is_partial = true;
@@ -132,7 +134,7 @@ async fn publish(
     publication: &watch::Sender<Publication>,
 ) {
     let mut slices = uplink.slice();
-    // Before the first slice the level is not known, and grants without quotas would replace those in the ledger that have some.
+    // Before the first slice the level is not known, and grants without quotas would erase the quotas that the ledger has.
     if slices.wait_for(Option::is_some).await.is_err() {
         return;
     }
@@ -191,7 +193,7 @@ pub(crate) fn warnings_of(policy: &HostingPolicy) -> Vec<String> {
 fn grants_with_rules(policy: &HostingPolicy) -> Result<Vec<(Grant, HostRules)>, ParseIdError> {
     let written = policy.spec.grants.iter();
     written
-        .map(|it| Ok((grant_of(it)?, rules_of(it))))
+        .map(|grant| Ok((grant_of(grant)?, rules_of(grant))))
         .collect()
 }
 

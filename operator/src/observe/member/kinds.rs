@@ -2,7 +2,7 @@
 //!
 //! A watch of definitions says when to look: at once, and again while the API server catches up with a definition that is
 //! established. Kinds of an aggregated API are looked for with [`LOOK_AGAIN`]. Where the API server says that its
-//! knowledge of a group is out of date, what was known of that group stays.
+//! knowledge of a group is out of date, the group's last known kinds stay.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -50,10 +50,12 @@ pub(in crate::observe) async fn run(
 }
 
 async fn publish(client: &Client, uplink: &Uplink, mut definitions: watch::Receiver<u64>) {
-    let (mut known, mut published, mut failures) = (Versions::new(), None, 0);
+    let mut known = Versions::new();
+    let mut published = None;
+    let mut failures = 0;
     let mut slices = uplink.slice();
     let mut looks = SETTLING.iter();
-    // Before the first slice the level is not known, and kinds without versions would replace those in the ledger that have some.
+    // Before the first slice the level is not known, and kinds without versions would erase the versions that the ledger has.
     if slices.wait_for(Option::is_some).await.is_err() {
         return;
     }
@@ -89,7 +91,7 @@ async fn publish(client: &Client, uplink: &Uplink, mut definitions: watch::Recei
     }
 }
 
-/// What a federation of this level is told.
+/// The kinds in the form that a federation of this level can read.
 fn command(known: &Versions, level: Level) -> Command {
     let kinds = known.iter().flat_map(|(api_version, kinds)| {
         kinds.iter().map(|kind| VersionedKind {
@@ -129,7 +131,10 @@ fn versions(documents: &[APIGroupDiscoveryList], known: &Versions) -> Versions {
 }
 
 fn versions_of(discovered: &APIGroupDiscovery, known: &Versions) -> Versions {
-    let name = discovered.metadata.as_ref().and_then(|it| it.name.clone());
+    let name = discovered
+        .metadata
+        .as_ref()
+        .and_then(|metadata| metadata.name.clone());
     let group = name.filter(|name| !name.is_empty());
     let prefix = group.map_or_else(String::new, |group| format!("{group}/"));
     let mut versions = Versions::new();

@@ -35,7 +35,7 @@ const REVIEW_EVERY: Duration = Duration::from_secs(5);
 /// The same for aggregated APIs, and for authorizers that cannot list their rules.
 const RECHECK_EVERY: Duration = Duration::from_mins(5);
 
-/// A review needs a namespace. This one has no `RoleBinding`, so its rules are those of the whole cluster.
+/// A review needs a namespace. This namespace has no `RoleBinding`, so only the cluster-wide rules apply in it.
 const UNUSED_NAMESPACE: &str = "hanse-rights-review";
 
 /// The kinds in the ledger, and the inputs they were computed from.

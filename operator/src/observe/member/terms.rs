@@ -33,7 +33,7 @@ impl Publication {
 /// The terms under which this cluster hosts. `None` until its API server has been read.
 #[derive(Debug, Clone)]
 pub struct Terms {
-    /// What other owners may run here.
+    /// The grants under which other owners may run workloads here.
     pub grants: watch::Receiver<Option<Arc<Vec<Grant>>>>,
     /// The same grants with the rules that are not published.
     pub hosting: watch::Receiver<Option<Arc<Hosting>>>,

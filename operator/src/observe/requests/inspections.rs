@@ -40,7 +40,8 @@ const KEPT_FOR: Duration = Duration::from_mins(1);
 
 /// Answers until `stop`.
 pub(in crate::observe) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
-    let (objects, agenda) = (Watched::<Inspection>::default(), Agenda::new());
+    let objects = Watched::<Inspection>::default();
+    let agenda = Agenda::new();
     objects.tell(&agenda);
     // The leader answers one question at a time, and the uplink queues only a few.
     let asking = Mutex::new(());
@@ -69,7 +70,11 @@ async fn round(
     };
     let (namespace, name) = key;
     let api: Api<Inspection> = Api::namespaced(cluster.client.clone(), &namespace);
-    if let Some(answered) = object.status.as_ref().and_then(|it| it.conditions.first()) {
+    if let Some(answered) = object
+        .status
+        .as_ref()
+        .and_then(|status| status.conditions.first())
+    {
         let age = cluster
             .clock
             .now()
@@ -149,7 +154,7 @@ async fn ask(cluster: &Cluster, uplink: &Uplink, object: &Inspection) -> Result<
             let down = slices
                 .borrow_and_update()
                 .as_ref()
-                .and_then(|it| outage(it, host));
+                .and_then(|slice| outage(slice, host));
             match down {
                 Some(message) => return Denial::HostDown(message.into()),
                 None if slices.changed().await.is_err() => return std::future::pending().await,
@@ -169,7 +174,8 @@ async fn ask(cluster: &Cluster, uplink: &Uplink, object: &Inspection) -> Result<
 }
 
 fn request_of(cluster: &Cluster, object: &Inspection) -> Result<Request, Denial> {
-    let (spec, namespace) = (&object.spec, object.namespace().unwrap_or_default());
+    let spec = &object.spec;
+    let namespace = object.namespace().unwrap_or_default();
     let invalid = |error: ParseIdError| Denial::Refused(error.to_string());
     Ok(Request {
         workload: hanse_core::id::WorkloadKey {

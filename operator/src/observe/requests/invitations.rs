@@ -53,7 +53,8 @@ enum Answer {
 
 /// Observes until `stop`.
 pub(in crate::observe) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
-    let (secrets, agenda) = (Watched::<Secret>::default(), Agenda::new());
+    let secrets = Watched::<Secret>::default();
+    let agenda = Agenda::new();
     secrets.tell(&agenda);
     let requested = format!(
         "{}={}",

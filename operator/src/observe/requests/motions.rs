@@ -114,8 +114,8 @@ async fn vote(
     let slice = uplink.slice().borrow().clone();
     let is_counted = slice
         .iter()
-        .flat_map(|it| &it.federation.motions)
-        .any(|it| it.motion == expulsion && it.supporters.contains(&cluster.owner));
+        .flat_map(|slice| &slice.federation.motions)
+        .any(|open| open.motion == expulsion && open.supporters.contains(&cluster.owner));
     let counting = async {
         if is_counted {
             None
@@ -175,11 +175,11 @@ async fn answer(
     outcome: Result<u64, String>,
 ) {
     // The CLI reads the outcome from the status.
-    let shows_it = |object: &Federation| {
+    let shows_outcome = |object: &Federation| {
         object
             .status
             .as_ref()
-            .and_then(|it| it.height)
+            .and_then(|status| status.height)
             .map(i64::cast_unsigned)
             >= outcome.as_ref().ok().copied()
     };
@@ -190,8 +190,8 @@ async fn answer(
             federations
                 .all()
                 .iter()
-                .flat_map(|it| &it.1)
-                .any(|it| shows_it(it))
+                .flat_map(|(_, read)| read)
+                .any(|object| shows_outcome(object))
         }),
     )
     .await
@@ -203,7 +203,11 @@ async fn answer(
     let Ok(Some(object)) = optional(api.get(names::FEDERATION_NAME)).await else {
         return;
     };
-    if object.annotations().get(name).is_none_or(|it| it != asked) {
+    if object
+        .annotations()
+        .get(name)
+        .is_none_or(|value| value != asked)
+    {
         return;
     }
     let value = outcome

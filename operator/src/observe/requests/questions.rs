@@ -1,4 +1,4 @@
-//! Answers the CLI's questions: why something runs where it does, and what would happen.
+//! Answers the CLI's questions: the reasons for a placement, and the effects of a change.
 //!
 //! The CLI reaches the federation only through the API server: it creates a `ConfigMap` labelled `asked`. This module asks the
 //! leader, writes the answer into the same `ConfigMap`, and labels it `answered`. Nothing is changed by a question, and the leader
@@ -53,7 +53,8 @@ pub(in crate::observe) async fn run(
     sealing: &Sealing<'_>,
     stop: &CancellationToken,
 ) {
-    let (maps, agenda) = (Watched::<ConfigMap>::default(), Agenda::new());
+    let maps = Watched::<ConfigMap>::default();
+    let agenda = Agenda::new();
     maps.tell(&agenda);
     let asked = format!("{}={}", names::QUESTION_LABEL, names::QUESTION_ASKED);
     let config = watching().labels(&asked);
@@ -106,7 +107,7 @@ async fn round(
     }
 }
 
-/// What is known when a question is read.
+/// The state against which a question is read.
 struct Known<'a> {
     slice: &'a Slice,
     definitions: &'a Definitions,
@@ -124,7 +125,7 @@ fn text_of(map: &ConfigMap, uplink: &Uplink) -> Option<String> {
     let Some(file) = map
         .binary_data
         .as_ref()
-        .and_then(|it| it.get(names::QUESTION_KEY))
+        .and_then(|files| files.get(names::QUESTION_KEY))
     else {
         return map.data.as_ref()?.get(names::QUESTION_KEY).cloned();
     };
@@ -147,7 +148,7 @@ async fn sealed(
         Unsealed::ForHosts(key, spec) => {
             let stored = slice
                 .workload(&key)
-                .filter(|it| !it.removed && spec.has_secrets() && it.is_signed(&key, slice));
+                .filter(|row| !row.removed && spec.has_secrets() && row.is_signed(&key, slice));
             if let Some(stored) = stored {
                 let current = Statement::Current {
                     workload: key.clone(),
@@ -158,7 +159,7 @@ async fn sealed(
                 })?;
             }
             let spec = sealing
-                .for_question(&key, *spec, stored.map(|it| &*it.spec))
+                .for_question(&key, *spec, stored.map(|row| &*row.spec))
                 .await;
             Ok(uplink.trial(key, spec.map_err(|error| error.to_string())?))
         }
@@ -430,7 +431,7 @@ mod tests {
             slice: &slice("acme", "acme-1", 20),
             definitions: &Definitions::default(),
         };
-        read(&question.to_string(), &member, &known).map(|it| match it {
+        read(&question.to_string(), &member, &known).map(|unsealed| match unsealed {
             Unsealed::ForLeader(question) => question,
             Unsealed::ForHosts(workload, _) => inquiry::Question::Explain { workload },
         })
@@ -503,7 +504,8 @@ mod tests {
 
     #[test]
     fn a_viewer_asks_only_the_questions_of_the_dashboard() {
-        let (member, slice) = ("acme-1".parse().unwrap(), slice("acme", "acme-1", 20));
+        let member = "acme-1".parse().unwrap();
+        let slice = slice("acme", "acme-1", 20);
         let added = json!({"apiVersion": "hanse.dev/v1alpha1", "kind": "Member", "metadata": {"name": "beta-1"}, "spec": {}});
         let questions = [
             json!({"outages": {}}),

@@ -29,7 +29,8 @@ pub(in crate::observe) async fn run(
     problems: &Problems<MemberName>,
     stop: &CancellationToken,
 ) {
-    let (agenda, answered) = (Agenda::new(), AnsweredRequests::default());
+    let agenda = Agenda::new();
+    let answered = AnsweredRequests::default();
     members.completed().await;
     members.tell(&agenda);
     agenda

@@ -37,7 +37,8 @@ pub(in crate::observe) async fn run(
     problems: &Problems<()>,
     stop: &CancellationToken,
 ) {
-    let (agenda, rejected) = (Agenda::new(), AnsweredRequests::default());
+    let agenda = Agenda::new();
+    let rejected = AnsweredRequests::default();
     let accepted = Mutex::default();
     federations.completed().await;
     federations.tell(&agenda);

@@ -100,7 +100,8 @@ mod tests {
     fn new_values_of_a_companion_wait_for_the_main_workload_of_their_revision() {
         let mut main = spec("ConfigMap", "1");
         main.placement.owners = HostOwners(Some([].into()));
-        let (first, second) = (spec("Secret", "1"), spec("Secret", "2"));
+        let first = spec("Secret", "1");
+        let second = spec("Secret", "2");
         let narrowed = Ok(main.placement.clone());
 
         let alone = rules_for_edit(&first, None, None).unwrap_err();

@@ -1,8 +1,8 @@
-//! What the definitions of this cluster say of custom kinds: which of them scale, and where they have their replicas. And what its
-//! settings call a group of jurisdictions.
+//! This cluster's definitions of custom kinds, which say whether a kind scales and where it has its replicas. Also the groups of
+//! jurisdictions from this cluster's settings.
 //!
 //! The definitions are watched without their schemas, which nothing here reads. A workload is read only after they are known,
-//! and read again when they change ([`workloads`](super)); what they say becomes part of what its author wants.
+//! and read again when they change ([`workloads`](super)); the paths that they define become part of the specification.
 
 use std::{borrow::Cow, collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -83,7 +83,7 @@ impl Definitions {
     /// With these owners for a workload that names none.
     pub(in crate::observe) fn with_owners(self, owners: Option<&BTreeSet<OwnerName>>) -> Self {
         Self {
-            default_owners: owners.map(|it| it.iter().map(ToString::to_string).collect()),
+            default_owners: owners.map(|owners| owners.iter().map(ToString::to_string).collect()),
             ..self
         }
     }
@@ -113,11 +113,14 @@ impl Definitions {
         self.watched.version()
     }
 
-    /// Takes in what has changed. Returns whether anything is scaled otherwise than before.
+    /// Reads the changed definitions. Returns whether anything is scaled otherwise than before.
     pub(super) fn look(&self) -> bool {
         let mut known = ScalePaths::default();
         let definitions = self.watched.all();
-        for definition in definitions.iter().filter_map(|(_, it)| it.as_ref().ok()) {
+        for definition in definitions
+            .iter()
+            .filter_map(|(_, read)| read.as_ref().ok())
+        {
             known.define(&json!({
                 "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "spec": definition.spec,
             }));
@@ -127,7 +130,7 @@ impl Definitions {
         before != known
     }
 
-    /// The specification that an object asks for, in a federation of this level. `before` is what the ledger has of it.
+    /// The specification that an object asks for, in a federation of this level. `before` is the ledger's version.
     pub(in crate::observe) fn spec_of(
         &self,
         spec: &FederatedWorkloadSpec,
@@ -190,10 +193,14 @@ mod tests {
         let spec = definitions
             .spec_of(&object, &namespace, None, Level::NEWEST)
             .unwrap();
-        let names: Vec<_> = spec.manifests.iter().map(|it| it.name.as_str()).collect();
+        let names: Vec<_> = spec
+            .manifests
+            .iter()
+            .map(|manifest| manifest.name.as_str())
+            .collect();
         assert_eq!(names, ["render-0", "render-1"]);
         assert_eq!(spec.placement.domicile, places);
-        // What other clusters of the owner have is the same.
+        // A copy in another cluster of the owner has the same specification.
         let copy = crate::observe::workloads::spec::object_of(&spec);
         assert_eq!(
             definitions

@@ -3,7 +3,7 @@
 //! Pure: [`decide`] turns [`Facts`] into a [`Plan`], which `workloads` executes. Two facts take calls to the voters, so they are
 //! left out at first. If the decision depends on such a fact, the plan asks for it, and the caller decides again.
 //!
-//! # Who wrote last
+//! # Telling an edit from a write of the operator
 //!
 //! The operator writes the annotation `hanse.dev/synced: "<generation>:<digest>"` in the same update as the spec that
 //! it describes. While the spec still has that digest, the object is unedited. If the digest differs, a user edited the
@@ -19,8 +19,8 @@
 //! new. The slice must be at least as new as `g`: an older slice proves nothing. An object without the annotation is
 //! new, and so is a copy under another name, or one restored in its home: the annotation `hanse.dev/object` names another.
 //!
-//! A ledger that went on without a majority of its voters (docs/adr/0026) may lack what those decided last. So it proves nothing about
-//! generations that its replica had not reached: an object that carries one is an edit on top of what the ledger has.
+//! A ledger that went on without a majority of its voters (docs/adr/0026) may lack their last decisions. So it proves nothing about
+//! generations that its replica had not reached: an object that carries such a generation is an edit on top of the ledger's version.
 
 use std::{fmt, str::FromStr};
 
@@ -44,7 +44,7 @@ mod applied;
 /// Annotation on a workload: the federation whose generation [`names::SYNCED_ANNOTATION`] names.
 pub(crate) const FEDERATION_ANNOTATION: &str = "hanse.dev/federation";
 
-/// What the operator last wrote into an object: the value of [`names::SYNCED_ANNOTATION`].
+/// The mark that the operator last wrote into an object: the value of [`names::SYNCED_ANNOTATION`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Synced {
     pub(crate) generation: Generation,
@@ -77,7 +77,7 @@ pub(crate) struct Written {
     pub(crate) evicted: Option<Eviction>,
     /// It carries [`names::PLACEMENTS_FINALIZER`].
     pub(crate) guarded: bool,
-    /// What the operator last wrote into it, if that was for this federation.
+    /// The operator's last mark in the object, if the mark is of this federation.
     pub(crate) synced: Option<Synced>,
     /// The generation in its status; used if an edit removed the annotation.
     pub(crate) status_generation: Generation,
@@ -138,14 +138,14 @@ pub(crate) enum Eviction {
     Definition,
 }
 
-/// What this process did for an object and the watch or the slice may not show yet.
+/// This process's writes and proposals for an object, which the watch or the slice may not show yet.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Memory {
-    /// What it last wrote into the object.
+    /// The mark that this process last wrote into the object.
     pub(crate) synced: Option<Synced>,
     /// A specification that the ledger rejected as invalid, and the reason.
     pub(crate) rejected: Option<(Digest, String)>,
-    /// What the ledger refused for a reason that may pass, and when: a specification, or `None` for the removal.
+    /// The request that the ledger refused for a reason that may pass, and when: a specification, or `None` for the removal.
     pub(crate) refused: Option<(Option<Digest>, Instant)>,
     /// The deletion that also deleted its object: an Event says so when the object is written again.
     pub(crate) evicted: Option<Eviction>,
@@ -177,10 +177,11 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Whether the ledger may lack what was committed at this generation, though nobody removed it.
+    /// Whether the ledger may lack the version of this generation, though nobody removed it.
     fn may_lack(&self, generation: Generation) -> bool {
         let succession = self.succession;
-        succession.is_some_and(|it| (it.lacks..it.index).contains(&generation.0))
+        succession
+            .is_some_and(|succession| (succession.lacks..succession.index).contains(&generation.0))
     }
 }
 
@@ -250,7 +251,7 @@ pub(super) enum Plan {
 pub(crate) enum Decision {
     /// Nothing to do.
     Settled,
-    /// The slice is older than what this process already committed: decide again with a newer slice.
+    /// The slice is older than this process's last commit: decide again with a newer slice.
     Wait,
     /// The object, as it is written, cannot become a workload; nothing happens until it changes.
     Invalid { message: String },
@@ -355,13 +356,13 @@ fn against_ledger(object: Option<&Written>, memory: &Memory, view: View<'_>) -> 
             Err(error) => Decision::Invalid {
                 message: error.to_string(),
             },
-            // A new object with the name of a removed workload is another one.
+            // A new object with the name of a removed workload is a new workload.
             Ok(spec) => with_spec(
                 object,
                 synced,
                 memory,
                 spec,
-                view.owned.filter(|it| !it.removed),
+                view.owned.filter(|row| !row.removed),
             ),
         },
     }
@@ -376,7 +377,7 @@ pub(super) fn newest(left: Option<Synced>, right: Option<Synced>) -> Option<Sync
     }
 }
 
-/// The slice does not show yet what this cluster committed. A different spec in the object is an edit on top of that.
+/// The slice does not show this cluster's last commit yet. A different spec in the object is an edit on top of that commit.
 fn while_stale(object: &Written, synced: Synced, memory: &Memory) -> Decision {
     match &object.spec {
         Ok(spec) if spec.digest() != synced.digest => {
@@ -386,9 +387,9 @@ fn while_stale(object: &Written, synced: Synced, memory: &Memory) -> Decision {
     }
 }
 
-/// The ledger may lack what this cluster has committed: that is proposed again, on top of what the ledger has.
+/// The ledger may lack this cluster's last commit, so the object is proposed again on top of the ledger's version.
 fn while_missing(object: &Written, memory: &Memory, owned: Option<&OwnedWorkload>) -> Decision {
-    let owned = owned.filter(|it| !it.removed);
+    let owned = owned.filter(|row| !row.removed);
     match &object.spec {
         Err(error) => Decision::Invalid {
             message: error.to_string(),
@@ -416,7 +417,7 @@ fn while_deleting(
         _ if stale => Decision::Remove { seen },
         None => Decision::Release,
         // A copy of an earlier workload of this name.
-        Some(owned) if synced.is_some_and(|it| it.generation < owned.born) => Decision::Release,
+        Some(owned) if synced.is_some_and(|mark| mark.generation < owned.born) => Decision::Release,
         Some(owned) if !owned.removed => Decision::Remove { seen },
         Some(owned) => {
             let mut hosts = owned.hosts.values();

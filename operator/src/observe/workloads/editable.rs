@@ -46,8 +46,10 @@ pub(super) fn hand_over(copy: &FederatedWorkload) -> Value {
     let mut entries = copy.managed_fields().to_vec();
     let mut own = entries
         .iter_mut()
-        .filter(|it| it.manager.as_deref() == Some(names::FIELD_MANAGER));
-    if let Some(spec) = own.find_map(|it| it.fields_v1.as_mut()?.0.as_object_mut()?.remove(SPEC)) {
+        .filter(|entry| entry.manager.as_deref() == Some(names::FIELD_MANAGER));
+    if let Some(spec) =
+        own.find_map(|entry| entry.fields_v1.as_mut()?.0.as_object_mut()?.remove(SPEC))
+    {
         give(&mut entries, spec);
         metadata["annotations"][LAST_APPLIED] = json!(last_applied(copy));
     }
@@ -62,10 +64,10 @@ pub(super) fn hand_over(copy: &FederatedWorkload) -> Value {
 fn give(entries: &mut Vec<ManagedFieldsEntry>, spec: Value) {
     let appliers = entries
         .iter_mut()
-        .filter(|it| it.operation.as_deref() == Some("Apply") && it.subresource.is_none());
+        .filter(|entry| entry.operation.as_deref() == Some("Apply") && entry.subresource.is_none());
     match appliers
-        .filter_map(|it| it.fields_v1.as_mut())
-        .max_by_key(|it| it.0.get(SPEC).is_some())
+        .filter_map(|entry| entry.fields_v1.as_mut())
+        .max_by_key(|fields| fields.0.get(SPEC).is_some())
     {
         Some(FieldsV1(fields)) => unite(&mut fields[SPEC], spec),
         None => entries.push(ManagedFieldsEntry {
@@ -82,10 +84,11 @@ fn give(entries: &mut Vec<ManagedFieldsEntry>, spec: Value) {
 /// Moves kubectl's fields of `spec` to the manager that applies the `GitOps` annotation. Its commits could not remove a field that kubectl shares.
 fn give_to_gitops(entries: &mut [ManagedFieldsEntry]) {
     let annotation = format!("f:{}", names::GITOPS_ANNOTATION);
-    let (mut kubectl, mut controller) = (None, None);
+    let mut kubectl = None;
+    let mut controller = None;
     for entry in entries
         .iter_mut()
-        .filter(|it| it.operation.as_deref() == Some("Apply"))
+        .filter(|entry| entry.operation.as_deref() == Some("Apply"))
     {
         let Some(FieldsV1(fields)) = &mut entry.fields_v1 else {
             continue;
@@ -100,7 +103,7 @@ fn give_to_gitops(entries: &mut [ManagedFieldsEntry]) {
         }
     }
     if let Some(controller) = controller
-        && let Some(spec) = kubectl.and_then(|it| it.remove(SPEC))
+        && let Some(spec) = kubectl.and_then(|fields| fields.remove(SPEC))
     {
         unite(&mut controller[SPEC], spec);
     }
@@ -120,13 +123,13 @@ fn last_applied(copy: &FederatedWorkload) -> Option<String> {
     let before: Option<Value> = copy
         .annotations()
         .get(LAST_APPLIED)
-        .and_then(|it| serde_json::from_str(it).ok());
-    let metadata = before.and_then(|it| it.get("metadata").cloned());
+        .and_then(|text| serde_json::from_str(text).ok());
+    let metadata = before.and_then(|applied| applied.get("metadata").cloned());
     let metadata = metadata.unwrap_or_else(
         || json!({"name": copy.name_any(), "namespace": copy.namespace(), "annotations": {}}),
     );
     let applied = json!({"apiVersion": names::API_VERSION, "kind": "FederatedWorkload", "metadata": metadata, "spec": copy.spec});
-    Some(applied.to_string()).filter(|it| it.len() <= MAX_LAST_APPLIED_BYTES)
+    Some(applied.to_string()).filter(|text| text.len() <= MAX_LAST_APPLIED_BYTES)
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ const RECORDED_ANNOTATION: &str = "hanse.dev/gitops-recorded";
 
 pub(super) fn is_enabled(object: &FederatedWorkload) -> bool {
     let value = object.annotations().get(names::GITOPS_ANNOTATION);
-    value.is_some_and(|it| it == names::TRUE)
+    value.is_some_and(|value| value == names::TRUE)
 }
 
 pub(super) fn generation(object: &FederatedWorkload) -> i64 {
@@ -186,12 +186,13 @@ impl Lag {
         } else {
             first_seen(&mut self.ledger, Some(owned.spec.digest()), now);
         }
-        self.versions.retain(|it| it.0 == owned.generation);
+        self.versions
+            .retain(|(generation, _)| *generation == owned.generation);
     }
 
     /// The remembered versions before the ledger's current version.
     pub(super) fn earlier_versions(&self) -> impl Iterator<Item = &WorkloadSpec> {
-        self.versions.iter().rev().skip(1).map(|it| &*it.1)
+        self.versions.iter().rev().skip(1).map(|(_, spec)| &**spec)
     }
 
     /// `edit` is the object's generation.
@@ -233,7 +234,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_edit_takes_over_from_an_idle_home_also_after_a_renewal() {
-        let (mut lag, start) = (Lag::default(), Instant::now());
+        let mut lag = Lag::default();
+        let start = Instant::now();
         let at = |minutes: u32| start + minutes * MINUTE;
         lag.catch_up(&version(7, false), true, at(0));
         assert_eq!(lag.turn(2, false, at(10)), Turn::Wait(Some(10 * MINUTE)));
@@ -267,7 +269,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_last_versions_are_remembered_until_the_object_catches_up() {
-        let (mut lag, now) = (Lag::default(), Instant::now());
+        let mut lag = Lag::default();
+        let now = Instant::now();
         for generation in [1, 1, 2, 2] {
             lag.note_version(&version(generation, false), now);
         }

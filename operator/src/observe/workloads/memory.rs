@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use super::edit::{Eviction, Memory, Synced};
 use crate::cluster::watched::ObjectKey;
 
-/// The memory of one object. It ends with the object, except for what concerns the name: `decided` and `evicted`.
+/// The memory of one object. It ends with the object, except for the fields that concern the name: `decided` and `evicted`.
 #[derive(Debug, Clone, Default)]
 struct Remembered {
     uid: Option<String>,
@@ -36,11 +36,11 @@ impl Memories {
         std::mem::take(&mut *self.waiting.lock())
     }
 
-    /// The memory of this object. The memory of an earlier object of the same name is dropped, except for what concerns
+    /// The memory of this object. The memory of an earlier object of the same name is dropped, except for the fields that concern
     /// the name.
     ///
-    /// An object that is older than when something was written into it comes from a backup of the API server, or from a list that was read
-    /// meanwhile: what it lacks nobody has edited, so what was written is left out.
+    /// An object that is older than the operator's last write into it comes from a backup of the API server, or from a list that was read
+    /// meanwhile: nobody has edited the write away, so the remembered mark is left out.
     pub(super) fn recall(&self, at: &ObjectKey, object: Option<&FederatedWorkload>) -> Memory {
         let uid = object.and_then(|object| object.metadata.uid.clone());
         let mut memories = self.objects.lock();
@@ -71,7 +71,7 @@ impl Memories {
         memories.get_mut(at)?.memory.evicted.take()
     }
 
-    /// Lets what the ledger refused be asked for again at once.
+    /// Lets the requests that the ledger refused be proposed again at once.
     pub(super) fn forget_refused(&self) {
         let mut memories = self.objects.lock();
         for remembered in memories.values_mut() {
@@ -79,7 +79,7 @@ impl Memories {
         }
     }
 
-    /// Notes what was written into this object.
+    /// Notes the mark that was written into this object.
     pub(super) fn note_synced(
         &self,
         at: &ObjectKey,

@@ -57,7 +57,9 @@ mod tests {
 
     #[test]
     fn a_reader_that_keeps_leaving_waits_twice_as_long_each_time() {
-        let (mut pace, mut now, riga) = (Pace::default(), Instant::now(), members(&["riga"]));
+        let mut pace = Pace::default();
+        let mut now = Instant::now();
+        let riga = members(&["riga"]);
         for minutes in [10, 20, 40, 80, 160, 320, 640, 1_280, 1_440, 1_440] {
             assert_eq!(pace.rest(&riga, now), None);
             pace.note(&riga, now);
@@ -72,7 +74,8 @@ mod tests {
 
     #[test]
     fn the_pause_of_one_reader_does_not_delay_the_removal_of_another() {
-        let (mut pace, now) = (Pace::default(), Instant::now());
+        let mut pace = Pace::default();
+        let now = Instant::now();
         pace.note(&members(&["riga"]), now);
         assert_eq!(pace.rest(&members(&["riga"]), now), Some(FIRST_PAUSE));
         assert_eq!(pace.rest(&members(&["visby"]), now), None);

@@ -52,13 +52,15 @@ impl Observer<'_> {
             return true;
         }
         // An older version has a valid signature too.
-        let is_newer = || round.object.is_none() || synced.is_some_and(|it| owned.succeeds(it));
+        let is_newer = || {
+            round.object.is_none() || synced.is_some_and(|generation| owned.succeeds(generation))
+        };
         self.is_genuine(slice, round.key, owned).await
             && (is_newer() || self.is_current(round, owned).await)
     }
 
-    /// Whether a cluster of this owner signed what the leader says of a workload. Written here, it would count as the owner's: whoever edits it
-    /// signs all of it.
+    /// Whether a cluster of this owner signed the leader's row of a workload. Once written here, the row would count as the owner's,
+    /// because the next edit signs the whole specification.
     pub(super) async fn is_genuine(
         &self,
         slice: &Slice,

@@ -43,10 +43,10 @@ pub(in crate::observe) async fn keep(
     let mut known = BTreeMap::new();
     loop {
         let Some(slice) = slices
-            .wait_for(|it| it.as_ref().map(Arc::as_ptr) != done.as_ref().map(Arc::as_ptr))
+            .wait_for(|newest| newest.as_ref().map(Arc::as_ptr) != done.as_ref().map(Arc::as_ptr))
             .await
             .ok()
-            .and_then(|it| it.clone())
+            .and_then(|newest| newest.clone())
         else {
             return;
         };
@@ -57,7 +57,7 @@ pub(in crate::observe) async fn keep(
             .collect();
         if done
             .as_ref()
-            .is_none_or(|it| it.federation.readers_changed != slice.federation.readers_changed)
+            .is_none_or(|done| done.federation.readers_changed != slice.federation.readers_changed)
         {
             known.clear();
             due.extend(

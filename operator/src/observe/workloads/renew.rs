@@ -56,7 +56,7 @@ impl Observer<'_> {
                 self.objects
                     .keys()
                     .into_iter()
-                    .filter(|(namespace, _)| objects.iter().any(|it| it.0 == *namespace)),
+                    .filter(|(namespace, _)| objects.iter().any(|object| object.0 == *namespace)),
             );
         }
     }
@@ -224,7 +224,7 @@ impl Observer<'_> {
             .spec
             .manifests
             .iter()
-            .any(|it| it.reference_source() == Some(self.cluster.member.as_str()));
+            .any(|manifest| manifest.reference_source() == Some(self.cluster.member.as_str()));
         let rules = self.due_rules(round, slice, owned, synced.is_some());
         if rules.is_none() && !needs_new_key && !has_old_signature && !reads_here {
             return Ok(postponed(round, pause));

@@ -82,7 +82,7 @@ pub(super) struct Round<'a> {
 
 impl Round<'_> {
     pub(super) async fn execute(&self, decision: Decision) -> Result<Step, RoundError> {
-        // What is proposed sees to that itself.
+        // The problem stays while the object is invalid, waits, or leads to a proposal. A proposal clears the problem itself.
         if !matches!(
             decision,
             Decision::Invalid { .. }
@@ -146,7 +146,7 @@ impl Round<'_> {
         }
     }
 
-    /// What the ledger refused is no longer asked for.
+    /// Forgets a request that the ledger refused, because the object no longer makes it.
     fn forget_refusal(&self) {
         let memory = self.memories.recall(self.at, self.object);
         if memory.refused.is_some() {
@@ -154,7 +154,7 @@ impl Round<'_> {
         }
     }
 
-    /// Postpones the round until there is a newer slice than the one the decision is based on.
+    /// Postpones the round until there is a slice that is newer than the slice of the decision.
     fn wait_for_newer(&self) -> Step {
         self.memories.wait(self.at);
         let slice = self.uplink.slice();
@@ -178,7 +178,7 @@ impl Round<'_> {
     /// Shows a problem in the status of the object.
     pub(super) fn complain(&self, reason: &'static str, message: String) {
         self.set_problem(problem(
-            self.object.and_then(|it| it.metadata.generation),
+            self.object.and_then(|object| object.metadata.generation),
             reason,
             message,
         ));
@@ -194,14 +194,16 @@ impl Round<'_> {
     }
 
     pub(super) async fn hand_over(&self, copy: &FederatedWorkload) -> Result<Step, RoundError> {
-        let (api, name) = (self.api(), self.key.name.as_str());
+        let api = self.api();
+        let name = self.key.name.as_str();
         // Only the answer to a write is kept with its `managedFields`.
         let whole = match copy.metadata.managed_fields {
             Some(_) => Some(copy.clone()),
             None => optional(api.get(name)).await?,
         };
-        if let Some(whole) = whole.filter(|it| {
-            it.metadata.generation == copy.metadata.generation && !editable::is_handed_over(it)
+        if let Some(whole) = whole.filter(|whole| {
+            whole.metadata.generation == copy.metadata.generation
+                && !editable::is_handed_over(whole)
         }) {
             let mut params = merging();
             params.field_manager = Some(editable::CLIENT_SIDE_MANAGER.to_owned());
@@ -238,7 +240,9 @@ impl Round<'_> {
     }
 
     pub(super) async fn patch(&self, patch: &serde_json::Value) -> Result<(), RoundError> {
-        let (api, params, patch) = (self.api(), merging(), Patch::Merge(patch));
+        let api = self.api();
+        let params = merging();
+        let patch = Patch::Merge(patch);
         let call = api.patch(self.key.name.as_str(), &params, &patch);
         // If the object was deleted meanwhile, there is nothing to write.
         if let Some(answer) = optional(call).await? {
@@ -252,8 +256,8 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// How long a request waits that the ledger refused not long ago: the removal, or a specification. What was wrong with it is shown until it
-    /// is accepted, and what was wrong with another one is over.
+    /// The pause before a recently refused request is proposed again. `asked` is a specification's digest, or `None` for the removal.
+    /// The request's problem stays until the ledger accepts the request. The problem of any other request is cleared.
     fn rest(&self, asked: Option<Digest>) -> Option<Step> {
         let refused = self.memories.recall(self.at, self.object).refused;
         let Some((_, at)) = refused.filter(|(refused, _)| *refused == asked) else {
@@ -286,7 +290,8 @@ impl Round<'_> {
                 None
             }
             Err(why) => {
-                let (namespace, name) = (&main_key.namespace, &main_key.name);
+                let namespace = &main_key.namespace;
+                let name = &main_key.name;
                 let message = format!("its main workload '{namespace}/{name}' {why}");
                 Some(self.await_main(digest, message))
             }
@@ -316,7 +321,7 @@ impl Round<'_> {
         mut spec: WorkloadSpec,
     ) -> Result<Step, RoundError> {
         let digest = spec.digest();
-        let stored = self.owned.filter(|it| !it.removed).map(|it| &*it.spec);
+        let stored = self.owned.filter(|row| !row.removed).map(|row| &*row.spec);
         if self.index < base.0 && spec.has_secrets() {
             // Placeholders stand for the values of `base`.
             return Ok(self.wait_for_newer());

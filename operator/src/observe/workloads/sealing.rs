@@ -57,7 +57,7 @@ pub(super) fn circle_of(key: &WorkloadKey, spec: &WorkloadSpec) -> Option<Circle
 fn stored_reference(stored: &WorkloadSpec, reference: &Manifest) -> Option<Manifest> {
     let mut manifests = stored.manifests.iter();
     manifests
-        .find(|it| it.id() == reference.id() && it.reference_source().is_some())
+        .find(|manifest| manifest.id() == reference.id() && manifest.reference_source().is_some())
         .cloned()
 }
 
@@ -102,7 +102,7 @@ impl<'a> Sealing<'a> {
         self.finish(key, draft).await
     }
 
-    /// The members that may read the values of `stored` and may not read those of `renewed`.
+    /// The members that may read the values of `stored` and may not read the values of `renewed`.
     pub(super) async fn shut_out(
         &self,
         key: &WorkloadKey,
@@ -175,7 +175,7 @@ impl<'a> Sealing<'a> {
         for reference in spec
             .manifests
             .iter_mut()
-            .filter(|it| it.reference_source().is_some())
+            .filter(|manifest| manifest.reference_source().is_some())
         {
             match stored_reference(stored, reference) {
                 Some(read) => *reference = read,
@@ -212,7 +212,7 @@ impl<'a> Sealing<'a> {
                 circle: None,
             });
         }
-        let sealed = stored.and_then(|it| it.sealed.clone());
+        let sealed = stored.and_then(|stored| stored.sealed.clone());
         let before = match &sealed {
             Some(sealed) => self.circles.open(key, sealed).await,
             None => Ok(Values::default()),
@@ -226,8 +226,8 @@ impl<'a> Sealing<'a> {
             .take_values(&before)
             .map_err(|error| SealError::Refused(error.to_string()))?;
         let circle = stored
-            .and_then(|it| circle_of(key, it))
-            .filter(|it| it.audience == spec.audience(&key.namespace));
+            .and_then(|stored| circle_of(key, stored))
+            .filter(|circle| circle.audience == spec.audience(&key.namespace));
         let still_fits = circle.is_some() && values == before;
         let mut draft = Draft {
             spec,
@@ -240,10 +240,8 @@ impl<'a> Sealing<'a> {
 
     async fn finish(&self, key: &WorkloadKey, mut draft: Draft) -> Result<WorkloadSpec, SealError> {
         if !draft.is_sealed() {
-            let (audience, stored) = (
-                draft.spec.audience(&key.namespace),
-                draft.circle.map(|it| it.id),
-            );
+            let audience = draft.spec.audience(&key.namespace);
+            let stored = draft.circle.map(|circle| circle.id);
             let cipher = self
                 .circles
                 .key_for(&key.owner, audience, stored, &self.cluster.entropy)
@@ -261,8 +259,8 @@ impl<'a> Sealing<'a> {
     fn is_read_elsewhere(&self, reference: &Manifest) -> bool {
         let source = reference
             .reference_source()
-            .and_then(|it| it.parse::<MemberName>().ok())
-            .filter(|it| *it != self.cluster.member);
+            .and_then(|source| source.parse::<MemberName>().ok())
+            .filter(|source| *source != self.cluster.member);
         let slice = self.uplink.slice().borrow().clone();
         source.zip(slice).is_some_and(|(source, slice)| {
             slice
@@ -280,8 +278,9 @@ impl<'a> Sealing<'a> {
         stored: Option<&WorkloadSpec>,
     ) -> Result<(), SealError> {
         let here = &self.cluster.member;
-        for manifest in spec.manifests.iter_mut().filter(|it| {
-            it.reference_source()
+        for manifest in spec.manifests.iter_mut().filter(|manifest| {
+            manifest
+                .reference_source()
                 .is_some_and(|source| source.is_empty() || source == here.as_str())
         }) {
             if !self.uplink.is_strict() {
@@ -289,11 +288,12 @@ impl<'a> Sealing<'a> {
             }
             let kept = || stored_reference(stored?, manifest);
             let Some(read) = kept()
-                .filter(|it| self.is_read_elsewhere(it))
+                .filter(|reference| self.is_read_elsewhere(reference))
                 .or_else(|| self.shareable.read(manifest, &key.namespace, here))
                 .or_else(kept)
             else {
-                let (namespace, kind) = (&key.namespace, manifest.kind.to_lowercase());
+                let namespace = &key.namespace;
+                let kind = manifest.kind.to_lowercase();
                 return Err(SealError::Refused(format!(
                     "`references` names {manifest}, which does not exist here or is not shareable: kubectl -n {namespace} label {kind} {} {}=true",
                     manifest.name,

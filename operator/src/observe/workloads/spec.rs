@@ -37,7 +37,7 @@ pub(super) fn copied_spec(
     let references = spec
         .references
         .iter()
-        .map(|it| Manifest::reference_to(it.kind.as_str(), &it.name));
+        .map(|reference| Manifest::reference_to(reference.kind.as_str(), &reference.name));
     let manifests = spec.manifests.iter().cloned().chain(references).collect();
     let mut checked = WorkloadSpec::unchecked(manifests, rules)?;
     if spec.data.is_some() {
@@ -137,22 +137,22 @@ pub(crate) fn object_of(spec: &WorkloadSpec) -> FederatedWorkloadSpec {
     let manifests = spec
         .manifests
         .iter()
-        .filter(|it| it.reference_source().is_none());
+        .filter(|manifest| manifest.reference_source().is_none());
     let references = spec
         .manifests
         .iter()
-        .filter(|it| it.reference_source().is_some())
-        .map(|it| Reference {
-            kind: if it.kind == "Secret" {
+        .filter(|manifest| manifest.reference_source().is_some())
+        .map(|manifest| Reference {
+            kind: if manifest.kind == "Secret" {
                 ReferenceKind::Secret
             } else {
                 ReferenceKind::ConfigMap
             },
-            name: it.name.clone(),
+            name: manifest.name.clone(),
         });
     FederatedWorkloadSpec {
         references: references.collect(),
-        manifests: manifests.map(|it| it.object().into()).collect(),
+        manifests: manifests.map(|manifest| manifest.object().into()).collect(),
         placement: written_placement(&spec.placement),
         overrides: convert::write(&spec.overrides),
         suspend: spec.suspend,
@@ -250,7 +250,7 @@ fn written_toleration(toleration: &Toleration) -> hanse_crds::Toleration {
     }
 }
 
-/// The schema excludes whatever does not parse.
+/// The schema excludes durations that do not parse.
 fn failover(rules: &FailoverRules) -> Failover {
     let seconds = |text: &Option<String>| {
         let duration = humantime::parse_duration(text.as_deref()?).ok()?;

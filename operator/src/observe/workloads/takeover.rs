@@ -25,10 +25,10 @@ impl Observer<'_> {
     pub(super) fn mark_takeovers(&self, seen: &Slice, newest: &Slice, agenda: &Agenda<ObjectKey>) {
         let is_held = |slice: &Slice, name| {
             let row = slice.members.get(name);
-            row.is_some_and(|it| it.owner == self.cluster.owner && it.lease.is_held())
+            row.is_some_and(|row| row.owner == self.cluster.owner && row.lease.is_held())
         };
         if changed_keys(&seen.members, &newest.members)
-            .any(|it| is_held(seen, it) != is_held(newest, it))
+            .any(|member| is_held(seen, member) != is_held(newest, member))
         {
             let diverged = self.divergences.changes().borrow().clone();
             agenda.mark_all(diverged.keys().map(object_key));

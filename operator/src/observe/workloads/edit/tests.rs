@@ -264,7 +264,7 @@ fn a_copy_is_deleted_only_if_the_ledger_provably_had_the_workload() {
 fn a_new_object_is_another_workload_than_the_one_of_its_name_that_is_removed() {
     let new = object(1, None);
     assert_eq!(decided(Some(&new), Some(&removing(true)), 20), put(0, 1));
-    // The copy of the earlier one goes without a word about the new one.
+    // Deleting the copy of the earlier workload proposes nothing about the new workload.
     let earlier = Written {
         deleting: true,
         ..object(1, Some(synced(2, 1)))
@@ -389,12 +389,12 @@ fn a_workload_is_taken_over_only_as_its_home_has_signed_it() {
     };
     assert!(is_signed("acme/shop/web", &|_| {}));
     assert!(!is_signed("acme/kube-system/web", &|_| {}));
-    assert!(!is_signed("acme/shop/web", &|it| it.home = "acme-2".parse().unwrap()));
-    assert!(!is_signed("acme/shop/web", &|it| {
-        Arc::make_mut(&mut it.proof).body = signed("acme/shop/web", &spec(9)).body.clone();
+    assert!(!is_signed("acme/shop/web", &|row| row.home = "acme-2".parse().unwrap()));
+    assert!(!is_signed("acme/shop/web", &|row| {
+        Arc::make_mut(&mut row.proof).body = signed("acme/shop/web", &spec(9)).body.clone();
     }));
-    assert!(!is_signed("acme/shop/web", &|it| {
-        Arc::make_mut(&mut it.proof).issuer = PrivateKey::from_seed(&[2; 32]).public();
+    assert!(!is_signed("acme/shop/web", &|row| {
+        Arc::make_mut(&mut row.proof).issuer = PrivateKey::from_seed(&[2; 32]).public();
     }));
 }
 
@@ -416,7 +416,8 @@ fn a_workload_that_only_newer_builds_can_read_ends_no_stream_and_is_not_taken_ov
 
 #[test]
 fn an_object_from_before_the_last_write_is_no_edit() {
-    let (memories, at) = (Memories::default(), ("shop".into(), "web".into()));
+    let memories = Memories::default();
+    let at = ("shop".into(), "web".into());
     let of_generation = |generation| {
         let mut object = FederatedWorkload::new("web", object_of(&spec(1)));
         object.metadata.generation = Some(generation);
@@ -451,7 +452,8 @@ fn the_annotation_is_read_back_in_its_own_federation_only() {
         ("shop/web", true),
         ("shop/db", false),
     ] {
-        let (name, of) = (names::OBJECT_ANNOTATION.to_owned(), of.to_owned());
+        let name = names::OBJECT_ANNOTATION.to_owned();
+        let of = of.to_owned();
         object.annotations_mut().insert(name, of);
         assert_eq!(read(&object, federation).is_some(), is_its);
     }
@@ -460,7 +462,8 @@ fn the_annotation_is_read_back_in_its_own_federation_only() {
 #[test]
 fn what_a_ledger_that_went_on_alone_lacks_is_proposed_again_and_what_it_had_is_not() {
     // Its replica had the entries up to 100, as a backup from before another ledger went on.
-    let (index, lacks) = (2 * AHEAD + 100, 101);
+    let index = 2 * AHEAD + 100;
+    let lacks = 101;
     let by = hanse_core::id::PublicKey([2; 32]);
     let decided = |object: &Written, owned: Option<&OwnedWorkload>| {
         let view = View {

@@ -1,4 +1,4 @@
-//! The copy of a workload that a round writes into this cluster, and what it says about it in Events.
+//! The copy of a workload that a round writes into this cluster, and the Events about that copy.
 
 use hanse_core::{id::Generation, slice::OwnedWorkload};
 use hanse_crds::{FederatedWorkload, names};
@@ -29,7 +29,8 @@ impl Round<'_> {
         new.spec = object_of(&owned.spec);
         new.status = None;
         self.stamp(&mut new, owned);
-        let (api, params) = (self.api(), creating());
+        let api = self.api();
+        let params = creating();
         let call = api.replace(self.key.name.as_str(), &params, &new);
         let Some(answer) = optional(call).await? else {
             return Ok(Step::Finished(Next::Retry));
@@ -41,7 +42,8 @@ impl Round<'_> {
         let mut new = FederatedWorkload::new(self.key.name.as_str(), object_of(&owned.spec));
         new.metadata.namespace = Some(self.key.namespace.to_string());
         self.stamp(&mut new, owned);
-        let (api, params) = (self.api(), creating());
+        let api = self.api();
+        let params = creating();
         let answer = match bounded(api.create(&params, &new)).await {
             Ok(answer) => answer,
             Err(error @ CallError::NotFound { .. }) if error.lacks_namespace() => {
@@ -92,7 +94,7 @@ impl Round<'_> {
         }
     }
 
-    /// Remembers what was written. If the API server stored another spec than it was sent (it drops fields that its CRD
+    /// Remembers the written object and its mark. If the API server stored another spec than it was sent (it drops fields that its CRD
     /// version does not have), the stored spec counts as unedited. Otherwise two clusters would overwrite each other
     /// for ever.
     async fn settle(
@@ -173,7 +175,7 @@ impl Round<'_> {
     /// read.
     pub(super) async fn drop_copy(&self, object: &FederatedWorkload) -> Result<Step, RoundError> {
         tracing::info!(workload = %self.key, "the workload was removed in another cluster, deleting its copy");
-        // The file of a copy can be applied again by mistake; who does so learns why it goes.
+        // The file of a copy can be applied again by mistake; the Event tells that user why the object is deleted.
         let event = Event {
             type_: EventType::Normal,
             reason: "DeletedElsewhere".into(),
@@ -189,7 +191,8 @@ impl Round<'_> {
             uid: object.metadata.uid.clone(),
             resource_version: object.metadata.resource_version.clone(),
         };
-        let (api, params) = (self.api(), DeleteParams::default().preconditions(exactly));
+        let api = self.api();
+        let params = DeleteParams::default().preconditions(exactly);
         optional(api.delete(self.key.name.as_str(), &params)).await?;
         // The watch will show the deletion; the next round removes the finalizer.
         Ok(Step::Finished(Next::Done))
