@@ -9,6 +9,30 @@
 //!   applied, and trimmed after the last is removed.
 //! - An object that cannot be applied holds up later waves at installation. In an edit it holds up only the objects that refer to it.
 //! - An object that is as applied needs no call, so a round that changes nothing makes none.
+//!
+//! [`Round::run`] has the order of the steps, and the submodules have their rules:
+//!
+//! - [`count`] scales first. [`admit`] decides which objects are the workload's, and notes [`old_claims`] and [`schedules`].
+//! - [`confine`] and [`protected`] keep a workload from the objects of others. [`send`] makes the API server enforce that too.
+//! - [`companions`] waits for the other workloads of a chart. [`fences`] keeps the sidecars of running pods.
+//! - [`immutable`] recreates an object, [`contest`] backs off from another controller, and [`prune`] removes leftovers.
+//! - [`dry_run`] takes the same steps for a trial.
+
+mod admit;
+mod companions;
+mod confine;
+mod contest;
+mod count;
+mod dry_run;
+mod fences;
+mod immutable;
+mod old_claims;
+mod protected;
+mod prune;
+mod schedules;
+mod send;
+
+pub(super) use self::contest::Contests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,48 +51,65 @@ use serde_json::Value;
 use tokio::sync::OnceCell;
 
 use super::{
-    build::{Built, BuiltObject},
-    contest,
-    findings::Findings,
-    host::Host,
-    injected,
-    inventory::Inventory,
-    object_id::ObjectId,
-    objects::Write,
-    owned::{fingerprint, is_drift, light},
-    record::Record,
-    remove::Terms,
-    verify::Verified,
-    waits,
+    build::{Built, BuiltObject, verify::Verified},
+    bundles::Bundles,
+    guests::namespace::Namespaces,
+    ledger::Ledger,
+    metrics::RealizeMetrics,
+    objects::{
+        Objects, Write,
+        autoscalers::Autoscalers,
+        id::ObjectId,
+        injected,
+        inventories::Inventories,
+        inventory::Inventory,
+        live::Live,
+        owned::{fingerprint, is_drift, light},
+        pod_lists::PodLists,
+        waits::{self, Waits},
+    },
+    remove::waves::Terms,
+    state::{Workloads, record::Record},
+    status::findings::Findings,
 };
-use crate::cluster::{CallError, applying};
+use crate::cluster::{CallError, Cluster, applying};
 
-/// How far a round came.
-pub(super) struct Applied {
-    pub(super) record: Record,
-    pub(super) inventory: Inventory,
-    pub(super) findings: Findings,
-    /// Whether anything had to be done.
-    pub(super) busy: bool,
+/// The parts of this host that applying uses.
+pub(super) struct Host<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) ledger: Ledger<'a>,
+    pub(super) objects: &'a Objects,
+    pub(super) live: &'a Live,
+    pub(super) waits: &'a Waits,
+    pub(super) autoscalers: &'a Autoscalers,
+    pub(super) pods: &'a PodLists,
+    pub(super) inventories: &'a Inventories<'a>,
+    pub(super) namespaces: &'a Namespaces,
+    pub(super) workloads: &'a Workloads,
+    pub(super) bundles: &'a Bundles<'a>,
+    pub(super) contests: Contests,
+    pub(super) metrics: RealizeMetrics,
 }
 
 /// One round of applying.
-pub(super) struct Round<'a> {
-    pub(super) host: &'a Host,
-    pub(super) verified: &'a Verified<'a>,
-    pub(super) record: Record,
-    pub(super) inventory: Inventory,
-    pub(super) findings: Findings,
-    pub(super) busy: bool,
+struct Round<'a> {
+    host: &'a Host<'a>,
+    verified: &'a Verified<'a>,
+    record: Record,
+    inventory: Inventory,
+    findings: Findings,
+    /// Whether the round has written to the API server.
+    busy: bool,
     /// The workload's Namespace, once a check has read it.
-    pub(super) namespace: OnceCell<Box<Namespace>>,
+    namespace: OnceCell<Box<Namespace>>,
     /// The objects that could not be applied in this round.
     failed: BTreeSet<ManifestId>,
 }
 
-impl Host {
-    /// Applies everything that is not as it was applied.
-    pub(super) async fn apply(&self, built: Built<'_>) -> Applied {
+impl Host<'_> {
+    /// Applies each object that differs from its record, watches the objects, and keeps the record for the next round.
+    pub(super) async fn apply(&self, built: Built<'_>) -> Findings {
+        let timer = self.metrics.time();
         let Built {
             mut verified,
             objects,
@@ -86,19 +127,25 @@ impl Host {
             busy,
             ..
         } = round;
-        Applied {
-            record,
-            inventory,
-            findings,
-            busy,
+        match (findings.has_refusals(), busy) {
+            (false, true) => timer.applied(),
+            (false, false) => timer.idle(),
+            (true, _) => drop(timer),
         }
+        let key = verified.key();
+        self.live.watch(inventory.kinds());
+        self.waits.set(key, &findings.waits_for);
+        self.inventories.lock().insert(key.clone(), inventory);
+        self.workloads
+            .update(key, |state| state.record = Some(record));
+        findings
     }
 }
 
 impl<'a> Round<'a> {
-    pub(super) fn new(host: &'a Host, verified: &'a Verified<'a>, inventory: Inventory) -> Self {
+    fn new(host: &'a Host<'a>, verified: &'a Verified<'a>, inventory: Inventory) -> Self {
         let wanted = Record::of(verified.placement());
-        let before = host.applied.lock().get(verified.key()).cloned();
+        let before = host.workloads.record(verified.key());
         Self {
             host,
             verified,
@@ -116,7 +163,7 @@ impl<'a> Round<'a> {
 }
 
 impl Round<'_> {
-    pub(super) fn key(&self) -> &WorkloadKey {
+    fn key(&self) -> &WorkloadKey {
         self.verified.key()
     }
 
@@ -205,12 +252,12 @@ impl Round<'_> {
     }
 
     /// Whether the workload must not run here any more, because the lease ended during this round.
-    pub(super) fn must_stop(&self) -> bool {
-        self.verified.stops_with_lease() && !self.host.holds_lease()
+    fn must_stop(&self) -> bool {
+        self.verified.stops_with_lease() && !self.host.ledger.holds_lease()
     }
 
     /// Removes what cannot be stopped otherwise, also if it existed before: nothing of the workload may run here.
-    pub(super) async fn remove_stopped(&mut self, absent: &BTreeSet<ObjectId>) {
+    async fn remove_stopped(&mut self, absent: &BTreeSet<ObjectId>) {
         let mut found = self.inventory.objects.clone();
         found.retain(|_, entry| !entry.made);
         self.findings.waiting = self
@@ -365,7 +412,7 @@ impl Round<'_> {
 
     /// Applies an object, and takes over fields of other managers where the author of the workload wants that or where it is
     /// drift.
-    pub(super) async fn apply_fields(
+    async fn apply_fields(
         &self,
         built: &BuiltObject,
         how: &PatchParams,
@@ -429,7 +476,7 @@ impl Round<'_> {
         let Some(live) = self.host.live.get(&built.id) else {
             return Some("is not there yet".to_owned());
         };
-        match health::assess_awaited(&live, &self.host.rules(self.key())) {
+        match health::assess_awaited(&live, &self.host.workloads.rules(self.key())) {
             Health::Ready => (built.task.is_some() && built.stage.step > 0)
                 .then(|| "has not succeeded yet".to_owned()),
             Health::Progressing { message }

@@ -1,4 +1,9 @@
-//! Builds the objects of a placement for this cluster. Pure. The third of five steps.
+//! The pure steps of a round: [`verify`] decides whether this host may run a placement, and [`build`] makes its objects for this cluster.
+//!
+//! [`defaults`] has the resources of a guest's containers under a quota.
+
+pub(super) mod defaults;
+pub(super) mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,13 +20,8 @@ use hanse_crds::names;
 use k8s_openapi::ByteString;
 use serde_json::{Map, Value, json};
 
-use super::{
-    guest,
-    marks::Marks,
-    object_id::ObjectId,
-    objects::{CLAIM_POLICY, Count},
-    verify::Verified,
-};
+use self::verify::Verified;
+use super::objects::{CLAIM_POLICY, Count, id::ObjectId, marks::Marks};
 
 /// A verified placement and its objects.
 pub(super) struct Built<'a> {
@@ -170,7 +170,7 @@ fn built_object(
             &id.namespace,
         );
     }
-    guest::add_limits(&mut object, &id.group_kind(), &verified.consent().limits);
+    defaults::add_limits(&mut object, &id.group_kind(), &verified.consent().limits);
     pause_keda(&mut object, verified, manifest);
     set_part(&mut object, verified, manifest);
     if let Some(fence) = verified.fence() {
@@ -420,7 +420,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::realize::{fixture::Case, verify::verify};
+    use crate::realize::{build::verify::verify, fixture::Case};
 
     fn deployment() -> Value {
         json!({

@@ -11,7 +11,7 @@ use hanse_core::{
 };
 use serde_json::Value;
 
-use super::{inventory::Inventory, verify::Dereferenced};
+use super::{build::verify::Dereferenced, objects::inventory::Inventory};
 
 /// The values that [`Dereferenced`] borrows.
 pub(super) struct Case {

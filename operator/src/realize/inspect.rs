@@ -15,9 +15,14 @@ use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use self::listing::Scope;
-use super::host::Host;
+use super::{
+    ledger::Ledger,
+    objects::{inventories::Inventories, live::Live},
+};
 use crate::{
-    cluster::CallError,
+    authors::Authors,
+    cluster::{CallError, Cluster},
+    observe::Terms,
     seal::seal_to,
     uplink::{AskedTrial, INSPECTIONS_AT_ONCE},
 };
@@ -33,11 +38,20 @@ const OF_ONE_OWNER: usize = 4;
 const LEAST_TURN: Duration = Duration::from_millis(200);
 const BYTES_PER_SECOND: u32 = 256 * 1024;
 
-impl Host {
+pub(super) struct Inspector<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) ledger: Ledger<'a>,
+    pub(super) terms: &'a Terms,
+    pub(super) authors: &'a Authors,
+    pub(super) live: &'a Live,
+    pub(super) inventories: &'a Inventories<'a>,
+}
+
+impl Inspector<'_> {
     pub(super) async fn answer_inspections(&self) {
         let busy = Mutex::default();
         stream::repeat(())
-            .then(|()| self.uplink.next_inspection())
+            .then(|()| self.ledger.uplink.next_inspection())
             .for_each_concurrent(INSPECTIONS_AT_ONCE, |asked| {
                 Box::pin(self.answer_inspection(asked, &busy))
             })
@@ -52,20 +66,20 @@ impl Host {
         let signed = &asked.trial;
         let request = match self.authorize(signed).await {
             Ok(request) => request,
-            Err(denial) => return self.uplink.inspected(&asked, Err(denial)).await,
+            Err(denial) => return self.ledger.uplink.inspected(&asked, Err(denial)).await,
         };
         let owner = &request.workload.owner;
         if busy.lock().get(owner) >= Some(&OF_ONE_OWNER) {
             let denial = Denial::Unavailable("it is busy with other requests of your owner".into());
-            return self.uplink.inspected(&asked, Err(denial)).await;
+            return self.ledger.uplink.inspected(&asked, Err(denial)).await;
         }
         *busy.lock().entry(owner.clone()).or_default() += 1;
         let sealed = self.sealed_response(&request).await;
         let bytes = sealed
             .as_ref()
             .map_or(0, |it| u32::try_from(it.len()).unwrap_or(u32::MAX));
-        let reply = sealed.map(|it| signed.answer(it, &self.uplink.key()));
-        self.uplink.inspected(&asked, reply).await;
+        let reply = sealed.map(|it| signed.answer(it, &self.ledger.uplink.key()));
+        self.ledger.uplink.inspected(&asked, reply).await;
         sleep(LEAST_TURN.max(Duration::from_secs(1) * bytes / BYTES_PER_SECOND)).await;
         *busy.lock().entry(owner.clone()).or_default() -= 1;
     }
@@ -73,7 +87,7 @@ impl Host {
     /// The request, if a current member of the workload's owner signed it for this host, and the grants allow it.
     async fn authorize(&self, signed: &SignedRequest) -> Result<Request, Denial> {
         let starting = || Denial::Unavailable("its operator is starting".into());
-        let slice = self.slice().ok_or_else(starting)?;
+        let slice = self.ledger.slice().ok_or_else(starting)?;
         let request = signed.verify(&slice.federation.id)?;
         let workload = &request.workload;
         let is_current = slice
@@ -133,22 +147,18 @@ impl Host {
 
     async fn read(&self, request: &Request) -> Result<Response, CallError> {
         let key = &request.workload;
-        let ids = self
+        let objects: Vec<_> = self
             .inventories
-            .lock()
-            .get(key)
-            .map(super::inventory::Inventory::marked);
-        let objects: Vec<_> = ids
+            .marked(key)
             .into_iter()
-            .flatten()
             .filter(|(id, _)| self.live.is_of(id, key))
             .filter_map(|(id, _)| self.live.get(&id))
             .collect();
-        let scope = Scope::read(&self.objects.client, &objects).await?;
+        let scope = Scope::read(&self.cluster.client, &objects).await?;
         Ok(match &request.query {
             Query::Pods => scope.pod_rows(),
-            Query::Events => scope.events(&self.objects.client).await?,
-            Query::Logs(query) => Response::Logs(logs::page(&self.cluster, &scope, query).await),
+            Query::Events => scope.events(&self.cluster.client).await?,
+            Query::Logs(query) => Response::Logs(logs::page(self.cluster, &scope, query).await),
         })
     }
 }

@@ -1,4 +1,26 @@
-//! Access to objects of any kind in this cluster: the kinds it serves, and the calls that read and write.
+//! The objects of this cluster, of any kind. [`Objects`] discovers the served kinds, and makes the calls that read and write.
+//!
+//! - [`id`], [`marks`], [`owned`], [`injected`]: an object's identity, Hanse's marks on it, and the managers of its fields.
+//! - [`inventory`], [`inventories`]: the stored list of each workload's objects. [`marked`] finds the objects of a lost inventory.
+//! - [`live`], [`autoscalers`], [`pod_lists`], [`waits`]: the watches and caches.
+//! - [`stop`] stops an object, [`claims`] protects its volumes, and [`used`] finds the reasons against its deletion.
+//! - [`applier`]: the `ServiceAccount` with whose rights the objects are written.
+
+pub(super) mod applier;
+pub(super) mod autoscalers;
+pub(super) mod claims;
+pub(super) mod id;
+pub(super) mod injected;
+pub(super) mod inventories;
+pub(super) mod inventory;
+pub(super) mod live;
+pub(super) mod marked;
+pub(super) mod marks;
+pub(super) mod owned;
+pub(super) mod pod_lists;
+pub(super) mod stop;
+pub(super) mod used;
+pub(super) mod waits;
 
 use std::{collections::BTreeMap, ops::ControlFlow};
 
@@ -19,38 +41,37 @@ use kube::{
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::{
+use self::{
     applier::{Bindings, impersonate},
-    marks,
-    object_id::ObjectId,
+    id::ObjectId,
 };
 use crate::cluster::{CallError, bounded, creating, merging, optional};
 
 /// A kind as this API server serves it.
 #[derive(Clone)]
-pub(super) struct Kind {
-    pub(super) resource: ApiResource,
-    pub(super) namespaced: bool,
+pub(crate) struct Kind {
+    pub(crate) resource: ApiResource,
+    pub(crate) namespaced: bool,
 }
 
 /// What [`names::ADOPTED_ANNOTATION`] says of an object that was taken over, and then given to another workload.
-pub(super) const HANDED_OVER: &str = "handed-over";
+pub(crate) const HANDED_OVER: &str = "handed-over";
 
 /// The field of a `StatefulSet` by which Kubernetes deletes its claims.
-pub(super) const CLAIM_POLICY: &str = "persistentVolumeClaimRetentionPolicy";
+pub(crate) const CLAIM_POLICY: &str = "persistentVolumeClaimRetentionPolicy";
 
 /// How many replicas an object has here, and where that is written in it.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Count {
-    pub(super) path: ScalePath,
-    pub(super) replicas: u32,
+pub(crate) struct Count {
+    pub(crate) path: ScalePath,
+    pub(crate) replicas: u32,
     /// Whether it is stopped, or other hosts run some of its replicas. Then scaling down must delete no claim.
-    pub(super) is_partial: bool,
+    pub(crate) is_partial: bool,
 }
 
 /// A request that carries a whole manifest.
 #[derive(Clone, Copy)]
-pub(super) enum Write<'a> {
+pub(crate) enum Write<'a> {
     /// Server-side apply.
     Apply(&'a PatchParams),
     /// A dry run of creating the object. `Conflict` means that it is valid, and exists.
@@ -58,14 +79,14 @@ pub(super) enum Write<'a> {
 }
 
 impl Write<'_> {
-    pub(super) fn stores(self) -> bool {
+    pub(crate) fn stores(self) -> bool {
         matches!(self, Self::Apply(how) if !how.dry_run)
     }
 }
 
 /// The identity that the API server authorizes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Actor {
+pub(crate) enum Actor {
     Operator,
     /// The impersonated `ServiceAccount` of the object's namespace.
     Applier,
@@ -85,7 +106,7 @@ const PAGE: u32 = 500;
 type KindVersion = (GroupKind, String);
 
 /// The kind in this version, as the API server serves it now; `NotFound` if it does not.
-pub(super) async fn served(
+pub(crate) async fn served(
     client: &Client,
     of: &GroupKind,
     version: &str,
@@ -120,7 +141,7 @@ async fn recommended(client: &Client, of: &GroupKind) -> Result<Option<Kind>, Ca
 }
 
 /// The kind in this version or, if that is no longer served, in the one that its group recommends; `NotFound` if it is not served at all.
-pub(super) async fn served_in_any_version(
+pub(crate) async fn served_in_any_version(
     client: &Client,
     of: &GroupKind,
     version: &str,
@@ -135,15 +156,15 @@ pub(super) async fn served_in_any_version(
 }
 
 /// The objects of this cluster, of any kind.
-pub(super) struct Objects {
-    pub(super) client: Client,
-    pub(super) bindings: Bindings,
+pub(crate) struct Objects {
+    pub(crate) client: Client,
+    pub(crate) bindings: Bindings,
     /// The kinds found so far.
     kinds: Mutex<BTreeMap<KindVersion, Kind>>,
 }
 
 impl Objects {
-    pub(super) fn new(client: Client) -> Self {
+    pub(crate) fn new(client: Client) -> Self {
         Self {
             client,
             bindings: Bindings::default(),
@@ -153,7 +174,7 @@ impl Objects {
 
     /// The kind in this version; `NotFound` if this cluster does not serve it. Unknown kinds are looked up each time,
     /// because a CRD may be installed at any moment.
-    pub(super) async fn kind(&self, of: &GroupKind, version: &str) -> Result<Kind, CallError> {
+    pub(crate) async fn kind(&self, of: &GroupKind, version: &str) -> Result<Kind, CallError> {
         let key = (of.clone(), version.to_owned());
         if let Some(found) = self.kinds.lock().get(&key) {
             return Ok(found.clone());
@@ -165,7 +186,7 @@ impl Objects {
 
     /// The kind in this version or, if that is no longer served, in the one that its group recommends. `None` if it is
     /// not served at all.
-    pub(super) async fn any_version(
+    pub(crate) async fn any_version(
         &self,
         of: &GroupKind,
         version: &str,
@@ -177,7 +198,7 @@ impl Objects {
     }
 
     /// Forgets what is known of the kinds of this group: a CRD changed.
-    pub(super) fn forget_group(&self, group: &str) {
+    pub(crate) fn forget_group(&self, group: &str) {
         self.kinds.lock().retain(|(of, _), _| of.group != group);
     }
 
@@ -195,7 +216,7 @@ impl Objects {
     }
 
     /// The object, if it exists. A kind that is not served has no objects.
-    pub(super) async fn get(
+    pub(crate) async fn get(
         &self,
         id: &ObjectId,
         version: &str,
@@ -208,7 +229,7 @@ impl Objects {
 
     /// The first object of a kind that `is_sought`, in one namespace or, if it is empty, in all. Reads only metadata, in
     /// pages.
-    pub(super) async fn find(
+    pub(crate) async fn find(
         &self,
         kind: &Kind,
         namespace: &str,
@@ -226,7 +247,7 @@ impl Objects {
     }
 
     /// Some pods.
-    pub(super) async fn pods(
+    pub(crate) async fn pods(
         &self,
         namespace: &str,
         which: &ListParams,
@@ -239,7 +260,7 @@ impl Objects {
 
     /// Visits the metadata of the objects of a kind that `which` selects, in one namespace or, if it is empty, in all, until
     /// `visit` breaks. Reads in pages.
-    pub(super) async fn visit<T>(
+    pub(crate) async fn visit<T>(
         &self,
         kind: &Kind,
         namespace: &str,
@@ -263,7 +284,7 @@ impl Objects {
     }
 
     /// Returns the object as the API server stored it, or would store it.
-    pub(super) async fn write(
+    pub(crate) async fn write(
         &self,
         id: &ObjectId,
         version: &str,
@@ -289,7 +310,7 @@ impl Objects {
     }
 
     /// Gives an object to another workload, without any change of what it is. `made`: whether it did not exist before the first one.
-    pub(super) async fn hand_over(
+    pub(crate) async fn hand_over(
         &self,
         id: &ObjectId,
         version: &str,
@@ -307,7 +328,7 @@ impl Objects {
     }
 
     /// Sets the replicas of an object at once, whatever else is wrong with it.
-    pub(super) async fn scale(
+    pub(crate) async fn scale(
         &self,
         id: &ObjectId,
         version: &str,
@@ -323,13 +344,13 @@ impl Objects {
     }
 
     /// Suspends an object, and changes nothing else.
-    pub(super) async fn suspend(&self, id: &ObjectId, version: &str) -> Result<(), CallError> {
+    pub(crate) async fn suspend(&self, id: &ObjectId, version: &str) -> Result<(), CallError> {
         self.merge(id, version, &json!({"spec": {"suspend": true}}))
             .await
     }
 
     /// Takes the fence off the pods of an object that stays without its workload.
-    pub(super) async fn unfence(
+    pub(crate) async fn unfence(
         &self,
         id: &ObjectId,
         version: &str,
@@ -347,7 +368,7 @@ impl Objects {
     }
 
     /// Takes the fence off the pods of an object, and Hanse's marks off itself. It stays.
-    pub(super) async fn leave(
+    pub(crate) async fn leave(
         &self,
         id: &ObjectId,
         version: &str,
@@ -361,7 +382,7 @@ impl Objects {
         self.merge(id, version, &marks).await
     }
 
-    pub(super) async fn merge(
+    pub(crate) async fn merge(
         &self,
         id: &ObjectId,
         version: &str,
@@ -386,7 +407,7 @@ impl Objects {
     }
 
     /// Asks for the deletion of exactly this object and its dependents. Foreground: it is gone only after its pods are.
-    pub(super) async fn delete(
+    pub(crate) async fn delete(
         &self,
         id: &ObjectId,
         version: &str,

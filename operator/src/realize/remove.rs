@@ -1,229 +1,262 @@
-//! Removes objects from this cluster: in the reverse order of their application, a wave gone before the next is touched.
+//! Takes a workload out of this host, and confirms that to the ledger.
 //!
-//! What Hanse did not make, what others still use and what the removal keeps stays.
+//! [`waves`] deletes the objects in order. [`stop`] stops workloads when this member's lease ends, and [`strays`] asks the ledger for the
+//! removal of workloads that it has lost. These two run beside the rounds.
+
+pub(super) mod stop;
+pub(super) mod strays;
+pub(super) mod waves;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
-    health::{labels_of_pods, runs_any},
+    command::Command,
+    health::End,
     id::WorkloadKey,
-    state::Keep,
-    workload::{Departure, Manifest, ManifestId, Stop},
+    level::Level,
+    mutation::{Mutation, is_on},
+    state::{Keep, Removal},
+    statement::Statement,
+    workload::Departure,
 };
-use kube::api::{DynamicObject, ListParams};
+use tracing::{info, warn};
 
+use self::waves::{Removed, Terms, remove};
 use super::{
-    claims,
-    inventory::{Entry, Inventory},
-    marks::workload_of,
-    namespace,
-    object_id::ObjectId,
-    objects::Objects,
-    stop::Running,
-    used::users_of,
+    bundles::Bundles,
+    guests::{
+        Guests,
+        evict::Scope,
+        namespace::{self, Namespaces},
+    },
+    ledger::{LOOK_AGAIN, Ledger},
+    objects::{
+        Objects,
+        inventories::Inventories,
+        inventory::{self, Inventory},
+        live::Live,
+        waits::Waits,
+    },
+    state::Workloads,
+    status::{Reporter, findings::WATCH_FAILED},
 };
-use crate::cluster::CallError;
+use crate::{
+    authors::Authors,
+    cluster::{CallError, Cluster, agenda::Next},
+};
 
-/// What Kubernetes itself removes when the dependents of an object are gone.
-const FOREGROUND: &str = "foregroundDeletion";
-
-/// What came of removing objects.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Removal {
-    /// What is still there, and what it waits for.
-    pub(super) pending: Vec<String>,
-    /// What stays although it is no longer part of the workload, and why.
-    pub(super) left: Vec<String>,
+pub(super) struct Remover<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) ledger: Ledger<'a>,
+    pub(super) authors: &'a Authors,
+    pub(super) objects: &'a Objects,
+    pub(super) live: &'a Live,
+    pub(super) waits: &'a Waits,
+    pub(super) inventories: &'a Inventories<'a>,
+    pub(super) namespaces: &'a Namespaces,
+    pub(super) workloads: &'a Workloads,
+    pub(super) reporter: &'a Reporter<'a>,
+    pub(super) bundles: &'a Bundles<'a>,
+    pub(super) guests: &'a Guests<'a>,
 }
 
-/// What became of one object.
-enum Fate {
-    Gone,
-    Going(String),
-    Left(String),
-}
-
-/// How objects are removed.
-pub(super) struct Terms {
-    pub(super) departure: Departure,
-    pub(super) keep: Keep,
-    /// The objects that another workload of the same tenant wants here: it gets them as they are.
-    pub(super) heirs: BTreeMap<ManifestId, WorkloadKey>,
-    /// Whether another copy of it starts elsewhere, beside which none may run here.
-    pub(super) moves: bool,
-}
-
-/// Removes `ids`, and takes those that are gone or left behind out of `inventory`.
-pub(super) async fn remove(
-    objects: &Objects,
-    key: &WorkloadKey,
-    terms: &Terms,
-    inventory: &mut Inventory,
-    ids: &BTreeSet<ObjectId>,
-) -> Result<Removal, CallError> {
-    let mut waves: BTreeMap<u8, Vec<(ObjectId, Entry)>> = BTreeMap::new();
-    for (id, entry) in inventory.objects.iter().filter(|(id, _)| ids.contains(id)) {
-        let wave = waves.entry(entry.wave).or_default();
-        wave.push((id.clone(), entry.clone()));
-    }
-    let mut removal = Removal::default();
-    for wave in waves.into_values().rev() {
-        for (id, entry) in wave {
-            let is_guest = inventory.made_namespace.as_ref() == Some(&id.namespace);
-            match remove_one(objects, key, terms, &id, &entry, is_guest).await? {
-                Fate::Going(why) => {
-                    removal.pending.push(format!("{id} {why}"));
-                    continue;
-                }
-                Fate::Left(why) => removal.left.push(format!("{id} stays: {why}")),
-                Fate::Gone => {}
+impl Remover<'_> {
+    /// Removes the objects that the inventory names, then confirms the removal to the ledger.
+    pub(super) async fn remove(&self, key: &WorkloadKey, removal: Removal) -> Next {
+        let inventory = match self.inventories.for_removal(key).await {
+            Ok(inventory) => inventory,
+            Err(error) => {
+                self.reporter
+                    .removing(key, removal.epoch, &error.to_string());
+                return Next::Retry;
             }
-            inventory.objects.remove(&id);
-        }
-        if !removal.pending.is_empty() {
-            break;
-        }
-    }
-    Ok(removal)
-}
-
-async fn remove_one(
-    objects: &Objects,
-    key: &WorkloadKey,
-    terms: &Terms,
-    id: &ObjectId,
-    entry: &Entry,
-    is_guest: bool,
-) -> Result<Fate, CallError> {
-    let (keep, heirs) = (terms.keep, &terms.heirs);
-    let version = &entry.version;
-    let found = objects.get(id, version).await?;
-    let Some(object) = found.filter(|it| workload_of(&it.metadata).as_ref() == Some(key)) else {
-        return Ok(Fate::Gone);
-    };
-    let stops = terms.moves && !entry.made;
-    if stops {
-        if let Some(why) = ends(objects, id, entry, &object).await? {
-            return Ok(Fate::Going(why));
-        }
-        objects.unfence(id, version, &object).await?;
-    }
-    // What Hanse made and runs is made anew for the other workload: a copy of this one is about to start elsewhere.
-    let passes_on = stops || !terms.moves || stop_of(entry, &object) == Some(Stop::Nothing);
-    if let Some(heir) = heirs.get(&id.manifest()).filter(|_| passes_on) {
-        objects.hand_over(id, version, heir, entry.made).await?;
-        return Ok(Fate::Gone);
-    }
-    let is_volume = id.group_kind().is_volume();
-    if stops {
-        // The marks stay here too, so that it is taken over again if the workload comes back.
-        let left = "it existed before its workload, which no longer runs here";
-        return Ok(Fate::Left(left.to_owned()));
-    }
-    if keep == Keep::Everything || !entry.made {
-        objects.leave(id, version, &object).await?;
-        let why = if entry.made {
-            "its workload was deleted with 'hanse.dev/on-delete: Orphan'"
-        } else {
-            "it existed before its workload"
         };
-        return Ok(Fate::Left(why.to_owned()));
+        if let Some(inventory) = inventory.filter(|_| !is_on(Mutation::SeeRemoval)) {
+            let federation = self.ledger.slice().map(|slice| slice.federation.id);
+            let applied = federation.map(|it| inventory.epoch_in(&it));
+            if applied.is_none_or(|applied| applied > removal.epoch) {
+                warn!(workload = %key, "ignored a removal that is older than the running placement");
+                return Next::Done;
+            }
+            if !self.may_remove(key, removal).await {
+                return Next::Retry;
+            }
+            if let Some(other) = self.bundles.removal_awaits(key, &inventory) {
+                if self.hand_over(key, inventory).await.is_err() {
+                    return Next::Retry;
+                }
+                self.reporter.removing(
+                    key,
+                    removal.epoch,
+                    &format!("waits for workload '{}' of its bundle", other.name),
+                );
+                return Next::After(LOOK_AGAIN);
+            }
+            if !removal.deleted && !self.confirm_completed(key, &inventory).await {
+                return Next::Retry;
+            }
+            let pending = match self.remove_objects(key, inventory, removal).await {
+                Ok(pending) => pending,
+                Err(error) => {
+                    self.reporter
+                        .removing(key, removal.epoch, &error.to_string());
+                    return Next::Retry;
+                }
+            };
+            if !pending.is_empty() {
+                self.reporter
+                    .removing(key, removal.epoch, &pending.join("; "));
+                return Next::After(WATCH_FAILED);
+            }
+            self.workloads.forget(key);
+            info!(workload = %key, "removed");
+        }
+        self.authors.forget(key);
+        self.ledger.confirm_removal(key, removal.epoch).await
     }
-    // The marks stay: if the workload comes back, it finds its data.
-    if let Some(why) = retention(&object, terms.departure) {
-        // No lease will stop it any more, and its workload goes on.
-        if entry.stop.is_some()
-            && terms.departure != Departure::Deleted
-            && let Some(pending) = ends(objects, id, entry, &object).await?
+
+    /// A move that keeps the claims is the leader's to decide. A deletion, and the loss of a claim, follow from commands of the owner, so
+    /// most voters have to confirm them.
+    async fn may_remove(&self, key: &WorkloadKey, removal: Removal) -> bool {
+        if removal.keep == Keep::Volumes && !removal.deleted
+            || self.workloads.with(key, |state| state.certified_removal) == Some(removal)
         {
-            return Ok(Fate::Going(pending));
+            return true;
         }
-        if is_guest {
-            namespace::keep(&objects.client, &id.namespace).await?;
+        let statement = Statement::Removal {
+            workload: key.clone(),
+            host: self.cluster.member.clone(),
+            removal,
+        };
+        if let Err(why) = self.ledger.uplink.certify(statement).await {
+            self.reporter.removing(
+                key,
+                removal.epoch,
+                &format!("its objects stay until the removal is certified: {why}"),
+            );
+            return false;
         }
-        objects.unfence(id, version, &object).await?;
-        return Ok(Fate::Left(why));
+        self.note_certified(key, removal);
+        true
     }
-    if keep == Keep::Volumes && is_volume {
-        return Ok(Fate::Left(
-            "volumes are kept when a placement moves".to_owned(),
-        ));
+
+    fn note_certified(&self, key: &WorkloadKey, removal: Removal) {
+        self.workloads
+            .update(key, |state| state.certified_removal = Some(removal));
     }
-    if object.metadata.deletion_timestamp.is_some() {
-        return Ok(Fate::Going(waits_for(&object)));
+
+    fn knows_deletions(&self) -> bool {
+        self.ledger
+            .slice()
+            .is_some_and(|it| it.federation.level >= Level::DELETIONS)
     }
-    if let Some(users) = users_of(objects, key, id, &object).await? {
-        // After a move the marks stay, so that the workload can come back.
-        if terms.departure != Departure::Moved {
-            objects.leave(id, version, &object).await?;
+
+    /// Tells the ledger of the tasks that completed here before a move, so that the next host does not run them again.
+    async fn confirm_completed(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
+        let completed = inventory
+            .objects
+            .keys()
+            .filter_map(|id| match self.live.end(id)? {
+                (End::Completed, manifest) => Some((id.manifest(), manifest)),
+                (End::Failed { .. }, _) => None,
+            });
+        let objects: BTreeMap<_, _> = completed.collect();
+        objects.is_empty()
+            || !self.knows_deletions()
+            || self
+                .ledger
+                .confirm_ended(Command::Complete {
+                    workload: key.clone(),
+                    objects,
+                })
+                .await
+    }
+
+    /// Removes the objects, then the inventory, then the namespace made for a guest. Returns a message for each object that is still there.
+    async fn remove_objects(
+        &self,
+        key: &WorkloadKey,
+        mut inventory: Inventory,
+        removal: Removal,
+    ) -> Result<Vec<String>, CallError> {
+        let Removal {
+            keep,
+            moves,
+            deleted,
+            ..
+        } = removal;
+        self.live.watch(inventory.kinds());
+        let all: BTreeSet<_> = inventory.objects.keys().cloned().collect();
+        self.live.forget_ended(&all);
+        let terms = Terms {
+            departure: if deleted {
+                Departure::Deleted
+            } else {
+                Departure::Moved
+            },
+            keep,
+            heirs: self.ledger.heirs(key, &all),
+            moves,
+        };
+        if inventory.stay.notice.is_some() {
+            let scope = match keep {
+                Keep::Everything => Scope::Active,
+                Keep::Nothing | Keep::Volumes => Scope::Retained(terms.departure),
+            };
+            let pending = Box::pin(self.guests.evict(key, &inventory, scope)).await;
+            if !pending.is_empty() {
+                return Ok(pending);
+            }
         }
-        return Ok(Fate::Left(users));
+        let made = inventory.made_namespace.clone();
+        if let Some(made) = made.filter(|_| keep == Keep::Everything) {
+            // Before the first object loses its marks: afterwards nobody knows that it was to stay.
+            namespace::keep(&self.cluster.client, &made).await?;
+        }
+        let removed = remove(self.objects, key, &terms, &mut inventory, &all).await;
+        // The next round of this removal needs no state but its certificate.
+        self.workloads.forget(key);
+        self.note_certified(key, removal);
+        let Removed { pending, left } = removed?;
+        for left in &left {
+            info!(workload = %key, left, "object retained");
+        }
+        if !pending.is_empty() {
+            self.inventories.lock().insert(key.clone(), inventory);
+            return Ok(pending);
+        }
+        self.waits.set(key, &BTreeSet::new());
+        let _namespaces = self.namespaces.remove().await;
+        inventory::delete(self.cluster, key).await?;
+        // Another workload of this guest uses the same namespace or is about to.
+        let shared = self.ledger.slice().is_some_and(|slice| {
+            let mut placed = slice.placements.keys();
+            placed.any(|other| other.owner == key.owner && other.namespace == key.namespace)
+        });
+        if let Some(made) = inventory.made_namespace.filter(|_| !shared) {
+            namespace::remove_unused(self.cluster, &made).await?;
+        }
+        self.inventories.forget(key);
+        Ok(Vec::new())
     }
-    if keep == Keep::Volumes && !claims::release(objects, id, version, &object).await? {
-        return Ok(Fate::Going("is releasing its claims".to_owned()));
-    }
-    objects.delete(id, version, &object).await?;
-    Ok(Fate::Going("is being deleted".to_owned()))
-}
 
-/// Why an object must stay, by its annotations in the host.
-pub(super) fn retention(object: &DynamicObject, departure: Departure) -> Option<String> {
-    Manifest::try_from(serde_json::to_value(object).ok()?)
-        .ok()?
-        .retention(departure)
-}
-
-/// How an object is stopped; `None` if nobody can say.
-fn stop_of(entry: &Entry, object: &DynamicObject) -> Option<Stop> {
-    let said = || {
-        let live = serde_json::to_value(object).ok()?;
-        Manifest::try_from(live).ok()?.stop().ok().flatten()
-    };
-    entry.stop.or_else(said)
-}
-
-/// Stops an object that stays although another copy of it starts. Returns why it is not stopped yet; `None` once
-/// nothing of it runs.
-pub(super) async fn ends(
-    objects: &Objects,
-    id: &ObjectId,
-    entry: &Entry,
-    object: &DynamicObject,
-) -> Result<Option<String>, CallError> {
-    let Some(how) = stop_of(entry, object) else {
-        // Its controller may have made anything.
-        let why = "may run something, and may not: delete it, or annotate it with 'hanse.dev/stop'";
-        return Ok(Some(why.to_owned()));
-    };
-    if how == Stop::Nothing {
-        return Ok(None);
-    }
-    let live = serde_json::to_value(object).unwrap_or_default();
-    let running = Running::new(id, entry, how);
-    if how == Stop::Delete || !running.is_stopped(&live) {
-        objects.stop(&running).await?;
-        return Ok(Some("is being stopped".to_owned()));
-    }
-    let labels = labels_of_pods(&live).unwrap_or_default();
-    let which = ListParams::default().labels(&labels);
-    let pods = objects.pods(&id.namespace, &which).await?;
-    let runs = runs_any(&live, &pods);
-    Ok(runs.then(|| "has terminating pods".to_owned()))
-}
-
-/// What an object whose deletion was asked for waits for.
-fn waits_for(object: &DynamicObject) -> String {
-    let finalizers = object.metadata.finalizers.iter().flatten();
-    let others: Vec<_> = finalizers
-        .filter(|name| *name != FOREGROUND)
-        .map(String::as_str)
-        .collect();
-    if others.is_empty() {
-        "is being deleted".to_owned()
-    } else {
-        format!(
-            "is being deleted and waits for its finalizers: {}",
-            others.join(", ")
-        )
+    /// Gives other workloads the objects that they want of a companion whose removal waits. They cannot become ready before.
+    async fn hand_over(
+        &self,
+        key: &WorkloadKey,
+        mut inventory: Inventory,
+    ) -> Result<(), CallError> {
+        let mut ids = inventory.objects.keys().cloned().collect();
+        let heirs = self.ledger.heirs(key, &ids);
+        ids.retain(|id| heirs.contains_key(&id.manifest()));
+        let terms = Terms {
+            departure: Departure::Pruned,
+            keep: Keep::Volumes,
+            heirs,
+            moves: false,
+        };
+        remove(self.objects, key, &terms, &mut inventory, &ids).await?;
+        self.inventories.lock().insert(key.clone(), inventory);
+        Ok(())
     }
 }

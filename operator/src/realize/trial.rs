@@ -1,64 +1,57 @@
-//! Tries a placement that nobody has decided: what would change here if it were realized. Nothing is stored but the applier's `RoleBinding`.
-//!
-//! It takes the steps of a round up to the call that applies an object, and has the API server answer that one without storing it. What
-//! a wave would make first, such as a namespace or a definition, is not there yet: what needs it is shown as it is written.
+//! Answers the leader's trials. A trial asks how this cluster would change under a placement that nobody has decided.
 
 use std::time::Duration;
 
-use hanse_core::{
-    isolation::RBAC_GROUP,
-    trial::{Effect, Trial, Tried, hide_secrets},
-    workload::Departure,
-};
-use kube::api::PatchParams;
-use serde_json::{Value, json};
+use hanse_core::trial::{Trial, Tried};
 use tokio::time::timeout;
 
 use super::{
-    admit::content,
-    apply::Round,
-    build::{Built, BuiltObject, build},
-    host::Host,
-    injected,
-    marks::workload_of,
-    object_id::ObjectId,
-    owned::light,
-    remove::retention,
-    round::limits,
-    used::users_of,
-    verify::{Dereferenced, verify},
+    apply::Host,
+    build::{
+        build,
+        verify::{Dereferenced, verify},
+    },
+    guests::Guests,
+    inputs::Inputs,
+    ledger::Ledger,
 };
-use crate::cluster::{CallError, applying};
 
 /// How long a trial may take; the leader waits a little longer.
 const WITHIN: Duration = Duration::from_secs(15);
 
-/// The most bytes of objects that an answer shows, as JSON. Of what comes after that it says only that it changes.
-const MOST_SHOWN: usize = 128 * 1024;
+pub(super) struct Trials<'a> {
+    pub(super) ledger: Ledger<'a>,
+    pub(super) inputs: &'a Inputs<'a>,
+    pub(super) guests: &'a Guests<'a>,
+    pub(super) host: &'a Host<'a>,
+}
 
-impl Host {
-    /// Tries what the leader asks, one after the other.
+impl Trials<'_> {
+    /// Answers one trial at a time. Runs until it is dropped.
     pub(super) async fn answer_trials(&self) {
         loop {
-            let asked = self.uplink.next_trial().await;
+            let asked = self.ledger.uplink.next_trial().await;
             let tried = timeout(WITHIN, self.try_out(&asked.trial)).await;
             let tried = tried.unwrap_or_else(|_| {
                 let within = WITHIN.as_secs();
                 Err(format!("its API server timed out after {within} s"))
             });
             let tried = tried.unwrap_or_else(Tried::refused);
-            self.uplink.tried(&asked, tried).await;
+            self.ledger.uplink.tried(&asked, tried).await;
         }
     }
 
-    /// The error says why it would run nothing of it.
+    /// The error says why this host would refuse the whole workload.
     async fn try_out(&self, trial: &Trial) -> Result<Tried, String> {
         let Trial {
             workload,
             placement,
         } = trial;
-        let slice = self.slice().ok_or("it has not joined a federation yet")?;
-        let dereferenced = self.dereference(&slice, workload, placement).await;
+        let slice = self
+            .ledger
+            .slice()
+            .ok_or("it has not joined a federation yet")?;
+        let dereferenced = self.inputs.dereference(&slice, workload, placement).await;
         let dereferenced = dereferenced
             .ok_or("it has not read its own policies yet, or cannot verify your cluster yet")?;
         let verified = verify(Dereferenced {
@@ -66,233 +59,9 @@ impl Host {
             ..dereferenced
         });
         let verified = verified.map_err(|refusal| refusal.to_string())?;
-        if verified.is_guest() {
-            let hosting = self.terms.hosting.borrow().clone().unwrap_or_default();
-            limits::check(&hosting, &verified, &self.inventories.lock())
-                .map_err(|refusal| refusal.to_string())?;
-        }
-        let Built {
-            mut verified,
-            objects,
-            done,
-            ..
-        } = build(verified);
-        let usable = self
-            .namespaces
-            .check(&self.cluster.client, verified.consent())
-            .await;
-        usable.map_err(|error| format!("Namespace '{}': {error}", verified.consent().namespace))?;
-        let inventory = verified.take_inventory();
-        let mut removed = inventory.objects.clone();
-        let mut round = Round::new(self, &verified, inventory);
-        let mut tried = Tried::default();
-        for mut built in objects {
-            let effect = round.effect(&mut built).await;
-            removed.remove(&built.id);
-            if let Some(effect) = effect {
-                tried.objects.insert(built.id.to_string(), effect);
-            }
-        }
-        removed.retain(|id, _| !done.contains(id));
-        for (id, entry) in removed {
-            if let Some(effect) = round.removal(&id, &entry.version).await {
-                tried.objects.insert(id.to_string(), effect);
-            }
-        }
-        shorten(&mut tried);
-        Ok(tried)
-    }
-}
-
-impl Round<'_> {
-    /// What would become of an object that the placement contains; `None` if it stays as it is.
-    async fn effect(&mut self, built: &mut BuiltObject) -> Option<Effect> {
-        match self.try_one(built).await {
-            Ok((before, after)) => changed(before, after),
-            Err(error) => Some(Effect {
-                refused: Some(error.to_string()),
-                ..Effect::default()
-            }),
-        }
-    }
-
-    /// An object as it is and as it would be.
-    async fn try_one(&mut self, built: &mut BuiltObject) -> Result<(Value, Value), CallError> {
-        match self.screen(built).await {
-            Err(CallError::NotFound { .. }) if self.defines(&built.id) => {
-                return Ok((Value::Null, built.object.clone()));
-            }
-            screened => screened?,
-        }
-        self.confine(built).await?;
-        self.admit_one(built).await;
-        if built.shared {
-            return Ok((Value::Null, Value::Null));
-        }
-        let found = self.host.objects.get(&built.id, &built.version).await?;
-        if !self.inventory.objects.contains_key(&built.id) {
-            return Err(self.foreign(&built.id, found.as_ref()));
-        }
-        let before = serde_json::to_value(&found).unwrap_or_default();
-        if found.is_some() {
-            self.leave_count(built, &before);
-        }
-        injected::keep(&built.id, &mut built.object, &before);
-        self.mark_as_found(built);
-        self.check_protected(built).await?;
-        self.keep_running_fences(built).await?;
-        let without_storing = PatchParams {
-            dry_run: true,
-            ..applying()
-        };
-        let after = match self.apply_fields(built, &without_storing).await {
-            Err(error) if error.lacks_namespace() => built.object.clone(),
-            Err(CallError::NotFound { .. }) if self.brings_role_of(built) => built.object.clone(),
-            Err(CallError::Immutable { .. }) if self.may_recreate(built) => {
-                overlaid(&before, &built.object)
-            }
-            answer => answer?,
-        };
-        Ok((before, after))
-    }
-
-    /// Whether the object is a `RoleBinding` to a Role of the workload. The applier can bind only a Role that exists.
-    fn brings_role_of(&self, built: &BuiltObject) -> bool {
-        let mut manifests = self.verified.spec().manifests.iter();
-        built.id.is(RBAC_GROUP, "RoleBinding")
-            && manifests.any(|it| it.kind == "Role" && built.object["roleRef"]["name"] == it.name)
-    }
-
-    /// Whether the workload brings the definition of this object's kind.
-    fn defines(&self, id: &ObjectId) -> bool {
-        let mut manifests = self.verified.spec().manifests.iter();
-        manifests.any(|manifest| manifest.defines() == Some(id.group_kind()))
-    }
-
-    /// What would become of an object that the placement does not contain any more; `None` if it is gone, or would stay.
-    async fn removal(&self, id: &ObjectId, version: &str) -> Option<Effect> {
-        let (objects, key) = (&self.host.objects, self.key());
-        let found = objects.get(id, version).await.ok()??;
-        // An inventory also names objects that were never applied, and somebody else may have taken the name since.
-        if workload_of(&found.metadata).as_ref() != Some(key) {
-            return None;
-        }
-        let is_used = matches!(users_of(objects, key, id, &found).await, Ok(Some(_)));
-        if is_used
-            || retention(&found, Departure::Pruned).is_some()
-            || !self.host.heirs(key, &[id.clone()].into()).is_empty()
-        {
-            return None;
-        }
-        let before = serde_json::to_value(&found).unwrap_or_default();
-        changed(before, Value::Null)
-    }
-}
-
-/// The difference as it is shown; `None` if there is none.
-fn changed(before: Value, after: Value) -> Option<Effect> {
-    let shown = |object: Value| match object {
-        Value::Null => Value::Null,
-        object => content(light(object)),
-    };
-    let (mut before, mut after) = (shown(before), shown(after));
-    if before == after {
-        return None;
-    }
-    hide_secrets(&mut before, &mut after);
-    Some(Effect {
-        before,
-        after,
-        refused: None,
-    })
-}
-
-/// `object` with what `written` says: what an API server would make of it anew, as far as it is known.
-fn overlaid(object: &Value, written: &Value) -> Value {
-    match (object, written) {
-        (Value::Object(fields), Value::Object(written)) => {
-            let mut fields = fields.clone();
-            for (name, value) in written {
-                let own = fields.get(name).unwrap_or(&Value::Null);
-                let value = overlaid(own, value);
-                fields.insert(name.clone(), value);
-            }
-            Value::Object(fields)
-        }
-        (Value::Array(items), Value::Array(written)) if items.len() == written.len() => {
-            let items = items.iter().zip(written);
-            items
-                .map(|(item, written)| overlaid(item, written))
-                .collect()
-        }
-        (_, written) => written.clone(),
-    }
-}
-
-/// Says only that an object changes, once [`MOST_SHOWN`] is used up.
-fn shorten(tried: &mut Tried) {
-    let mut left = MOST_SHOWN;
-    for effect in tried.objects.values_mut() {
-        let bytes = effect.before.to_string().len() + effect.after.to_string().len();
-        match left.checked_sub(bytes) {
-            Some(rest) => left = rest,
-            None => {
-                effect.before = Value::Null;
-                effect.after = json!("changes, and is too large to be shown");
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn secret(data: &Value) -> Value {
-        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "login"}, "data": data})
-    }
-
-    #[test]
-    fn of_a_secret_it_is_only_shown_which_values_differ() {
-        let before = secret(&json!({"user": "YQ==", "password": "Yg==", "old": "Yw=="}));
-        let after = secret(&json!({"user": "YQ==", "password": "ZA=="}));
-        let effect = changed(before.clone(), after).unwrap();
-        assert_eq!(
-            (&effect.before["data"], &effect.after["data"]),
-            (
-                &json!({"user": "***", "password": "*** (before)", "old": "***"}),
-                &json!({"user": "***", "password": "*** (after)"})
-            )
-        );
-        assert_eq!(changed(before.clone(), before), None);
-    }
-
-    #[test]
-    fn what_is_made_again_keeps_what_its_author_does_not_write() {
-        let object =
-            json!({"spec": {"tries": 6, "containers": [{"image": "a:1", "policy": "Always"}]}});
-        let written = json!({"spec": {"containers": [{"image": "a:2"}]}});
-        assert_eq!(
-            overlaid(&object, &written),
-            json!({"spec": {"tries": 6, "containers": [{"image": "a:2", "policy": "Always"}]}})
-        );
-        let two = json!({"spec": {"containers": [{"image": "a:2"}, {"image": "b"}]}});
-        assert_eq!(
-            overlaid(&object, &two)["spec"]["containers"],
-            two["spec"]["containers"]
-        );
-    }
-
-    #[test]
-    fn a_large_difference_is_said_and_not_shown() {
-        let config = |text: String| json!({"kind": "Ship", "spec": text});
-        let mut tried = Tried::default();
-        for (name, length) in [("a", 10), ("b", MOST_SHOWN), ("c", 10)] {
-            let effect = changed(Value::Null, config("x".repeat(length)));
-            tried.objects.insert(name.to_owned(), effect.unwrap());
-        }
-        shorten(&mut tried);
-        let shown = tried.objects.values().map(|it| it.after.is_object());
-        assert_eq!(shown.collect::<Vec<_>>(), [true, false, true]);
+        self.guests
+            .would_admit(&verified)
+            .map_err(|refusal| refusal.to_string())?;
+        self.host.dry_run(build(verified)).await
     }
 }

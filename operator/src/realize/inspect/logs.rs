@@ -14,7 +14,7 @@ use kube::{Resource as _, api::LogParams, core::Request};
 use tokio::time::{Instant, timeout_at};
 
 use super::listing::Scope;
-use crate::{cluster::Cluster, realize::applier::impersonate};
+use crate::{cluster::Cluster, realize::objects::applier::impersonate};
 
 /// The bytes of lines in a page, shared equally by its containers.
 const PAGE_BYTES: usize = 256 * 1024;

@@ -1,0 +1,54 @@
+//! Keeps an upgrade of the operator from restarting pods with a fence or a guard of their volumes: they get the new containers with
+//! their next rollout.
+
+use hanse_core::{
+    data::with_running_guard,
+    workload::{has_same_pods, with_running_fences},
+};
+use hanse_crds::names;
+
+use super::Round;
+use crate::{
+    cluster::{CallError, applying},
+    realize::{build::BuiltObject, objects::Write},
+};
+
+impl Round<'_> {
+    /// Puts the fences and the guard of the running pods into `built`, if nothing else in their template changes.
+    pub(super) async fn keep_running_fences(
+        &self,
+        built: &mut BuiltObject,
+    ) -> Result<(), CallError> {
+        let is_fenced = self.verified.fence().is_some() && built.stop.is_some();
+        let has_pods = built.id.group_kind().pod_pointer().is_some();
+        let may_have_guard = has_pods && self.verified.spec().data.is_some();
+        if !is_fenced && !may_have_guard {
+            return Ok(());
+        }
+        let objects = self.host.objects;
+        // Not from the watch: just after an upgrade that has listed nothing yet.
+        let found = objects.get(&built.id, &built.version).await?;
+        let live = serde_json::to_value(found).unwrap_or_default();
+        let guarded = with_running_guard(&built.object, &live);
+        let wanted = guarded.as_ref().unwrap_or(&built.object);
+        let Some(kept) = with_running_fences(wanted, &live, names::FIELD_MANAGER).or(guarded)
+        else {
+            return Ok(());
+        };
+        // Only the API server knows the template with its defaults and mutations.
+        match self
+            .send(
+                &built.id,
+                &built.version,
+                &kept,
+                Write::Apply(&applying().dry_run()),
+            )
+            .await
+        {
+            Ok(tried) if has_same_pods(&tried, &live) => built.object = kept,
+            Ok(_) | Err(CallError::Immutable { .. } | CallError::Refused { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+}

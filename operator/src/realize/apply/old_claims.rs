@@ -1,0 +1,97 @@
+//! Notices when a workload starts on claims from an earlier stay in this cluster.
+
+use hanse_core::workload::ScaleTarget;
+use tracing::warn;
+
+use super::Round;
+use crate::realize::{
+    build::BuiltObject,
+    objects::{
+        claims::{CLAIM, list},
+        inventory::Inventory,
+    },
+    state::record::Record,
+};
+
+impl Round<'_> {
+    /// Whether the workload is placed here again before its objects from an earlier stay were removed.
+    pub(super) fn has_returned(&self) -> bool {
+        let key = self.key();
+        let applied = self
+            .host
+            .inventories
+            .lock()
+            .get(key)
+            .map(|known| known.epoch);
+        applied.is_some_and(|epoch| {
+            let last = self.host.workloads.record(key);
+            Record::is_return(last.as_ref(), epoch, self.verified.placement())
+        })
+    }
+
+    /// Notes in the inventory an existing claim of an object that starts here. `before` is the inventory before this round.
+    pub(super) async fn note_old_claims(&mut self, objects: &[BuiltObject], before: &Inventory) {
+        let generation = self.verified.placement().generation;
+        self.inventory
+            .old_claims
+            .retain(|_, noted| *noted == generation);
+        let has_returned = self.has_returned();
+        let mut starting = Vec::new();
+        for built in objects.iter().filter(|it| {
+            it.id.is("", CLAIM) || it.object["spec"]["volumeClaimTemplates"].is_array()
+        }) {
+            let target = ScaleTarget::Object(built.id.manifest());
+            let is_elsewhere = self.verified.placement().prepared
+                || (self.verified.share().of(&target) == 0
+                    && self.verified.spec().counts().of(&target) > 0);
+            if is_elsewhere {
+                self.inventory.elsewhere.insert(built.id.clone());
+            } else if (self.inventory.elsewhere.remove(&built.id)
+                || has_returned
+                || !before.objects.contains_key(&built.id))
+                && self
+                    .inventory
+                    .objects
+                    .get(&built.id)
+                    .is_some_and(|it| it.made)
+            {
+                starting.push(built);
+            }
+        }
+        if starting.is_empty() || self.verified.spec().data.is_some() {
+            return;
+        }
+        let Ok(claims) = list(self.host.objects, &self.verified.consent().namespace).await else {
+            // The next round looks again.
+            self.inventory
+                .elsewhere
+                .extend(starting.iter().map(|built| built.id.clone()));
+            return;
+        };
+        // A claim that was just made has no volume yet, and none of the annotations that binding adds.
+        let bound = claims.into_iter().filter(|it| {
+            it.annotations
+                .iter()
+                .any(|all| all.contains_key("pv.kubernetes.io/bind-completed"))
+        });
+        if let Some(claim) = bound
+            .filter_map(|it| it.name)
+            .find(|name| starting.iter().any(|built| uses(built, name)))
+        {
+            warn!(workload = %self.key(), claim, "reusing a volume from an earlier placement in this cluster");
+            self.inventory.old_claims.insert(claim, generation);
+        }
+    }
+}
+
+/// Whether `claim` is this object, or is made from one of its templates.
+fn uses(built: &BuiltObject, claim: &str) -> bool {
+    let Some(templates) = built.object["spec"]["volumeClaimTemplates"].as_array() else {
+        return built.id.name == claim;
+    };
+    let stem = claim.rsplit_once('-').map_or("", |(stem, _)| stem);
+    templates
+        .iter()
+        .filter_map(|it| it["metadata"]["name"].as_str())
+        .any(|template| stem == format!("{template}-{}", built.id.name))
+}

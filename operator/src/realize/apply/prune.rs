@@ -1,0 +1,265 @@
+//! Removes the objects that a placement no longer has. Most stay until their successors are ready, so that the old version keeps
+//! serving, and its pods can be made again, through a rollout that fails.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hanse_core::{
+    health::Health,
+    workload::{Departure, references},
+};
+
+use super::Round;
+use crate::realize::{
+    build::BuiltObject,
+    objects::id::ObjectId,
+    remove::waves::{Terms, remove},
+};
+
+/// The kinds that stay while a pod refers to them.
+const USED_BY_PODS: [&str; 3] = ["ConfigMap", "Secret", "ServiceAccount"];
+
+impl Round<'_> {
+    /// The objects of the inventory, in this namespace or in none, that the placement neither contains nor keeps.
+    fn leftovers(&self, kept: &BTreeSet<ObjectId>) -> BTreeSet<ObjectId> {
+        let here = &self.verified.consent().namespace;
+        // The id of an object whose kind is not served yet has a namespace in any case.
+        let is_kept = |id: &ObjectId| {
+            kept.contains(id)
+                || kept.contains(&ObjectId {
+                    namespace: here.clone(),
+                    ..id.clone()
+                })
+        };
+        self.inventory
+            .objects
+            .keys()
+            .filter(|id| (id.namespace.is_empty() || id.namespace == *here) && !is_kept(id))
+            .cloned()
+            .collect()
+    }
+
+    /// Removes tasks that moved to another host, and hands over the objects that moved to another workload.
+    pub(super) async fn prune_early(&mut self, kept: &BTreeSet<ObjectId>) {
+        let manifests = &self.verified.spec().manifests;
+        let (mut moved, mut inherited): (BTreeSet<_>, BTreeSet<_>) = self
+            .leftovers(kept)
+            .into_iter()
+            .partition(|id| manifests.iter().any(|it| it.id() == id.manifest()));
+        // A task that has ended stays until the ledger knows that.
+        moved.retain(|id| {
+            self.host.live.end(id).is_none_or(|(_, ended)| {
+                self.verified
+                    .manifests()
+                    .all(|(_, written)| written.digest() != ended)
+            })
+        });
+        let heirs = self.host.ledger.heirs(self.key(), &inherited);
+        inherited.retain(|id| heirs.contains_key(&id.manifest()));
+        let pending = self
+            .remove_and_record(&moved, self.terms(Departure::Moved))
+            .await;
+        self.findings.lingering.extend(pending);
+        self.remove_and_record(
+            &inherited,
+            Terms {
+                heirs,
+                ..self.terms(Departure::Pruned)
+            },
+        )
+        .await;
+    }
+
+    /// Removes the objects that left the list, as far as `objects` have taken their place.
+    pub(super) async fn prune(
+        &mut self,
+        objects: &[BuiltObject],
+        kept: &BTreeSet<ObjectId>,
+        is_applied: bool,
+    ) {
+        let mut leftovers = self.leftovers(kept);
+        leftovers.retain(|id| {
+            self.verified
+                .spec()
+                .manifests
+                .iter()
+                .all(|it| it.id() != id.manifest())
+        });
+        // A missing object may be the successor of a leftover.
+        let is_missing = |it: &BuiltObject| {
+            !is_applied
+                && !self.host.live.is_of(&it.id, self.key())
+                && (it.id.group_kind().pod_pointer().is_some()
+                    || it.id.group_kind().is_pruned_at_once())
+        };
+        if leftovers.is_empty() || objects.iter().any(is_missing) {
+            return;
+        }
+        let unready = (!is_applied)
+            .then(|| "all objects are applied".to_owned())
+            .or_else(|| self.unready_sibling())
+            .or_else(|| self.unready_successor(objects));
+        let mut due = BTreeSet::new();
+        for id in leftovers {
+            match self.why_needed(&id, unready.as_deref()).await {
+                Some(until) => self
+                    .findings
+                    .lingering
+                    .push(format!("{id} stays until {until}")),
+                None => drop(due.insert(id)),
+            }
+        }
+        let terms = Terms {
+            heirs: self.host.ledger.heirs(self.key(), &due),
+            ..self.terms(Departure::Pruned)
+        };
+        if let Some(pending) = self.remove_and_record(&due, terms).await {
+            self.findings.waiting.get_or_insert(pending);
+        }
+    }
+
+    fn unready_successor(&self, objects: &[BuiltObject]) -> Option<String> {
+        let rules = self.host.workloads.rules(self.key());
+        let mut running = objects.iter().filter(|it| {
+            it.task.is_none()
+                && (it.id.group_kind().pod_pointer().is_some() || it.id.group_kind().is_custom())
+        });
+        let unready = running.find(|it| {
+            self.host
+                .live
+                .get(&it.id)
+                .is_none_or(|live| rules.assess(&live) != Health::Ready)
+        })?;
+        Some(format!("{} is ready", unready.id))
+    }
+
+    /// The event that a leftover waits for; `None` if it can go.
+    async fn why_needed(&self, id: &ObjectId, unready: Option<&str>) -> Option<String> {
+        let live = self.host.live.get(id);
+        let runs = self.inventory.objects.get(id)?.stop.is_some()
+            || id.group_kind().pod_pointer().is_some();
+        let used: BTreeSet<_> = self
+            .verified
+            .spec()
+            .manifests
+            .iter()
+            .flat_map(|it| references(it.object()))
+            .collect();
+        // Its successor could not start beside it.
+        let has_host_ports = live
+            .as_ref()
+            .map(|it| it["spec"].to_string())
+            .is_some_and(|spec| {
+                spec.contains(r#""hostPort":"#) || spec.contains(r#""hostNetwork":true"#)
+            });
+        let shares_claim = live.is_some_and(|live| {
+            references(&live.into())
+                .intersection(&used)
+                .any(|it| it.group_kind.is_volume())
+        });
+        let must_stop = runs
+            && (self.verified.is_single()
+                || self.verified.is_idle()
+                || shares_claim
+                || has_host_ports);
+        if must_stop || id.group_kind().is_pruned_at_once() || self.host.live.is_gone(id) {
+            return None;
+        }
+        if unready.is_some()
+            || !USED_BY_PODS.contains(&id.kind.as_str())
+            || used.contains(&id.manifest())
+        {
+            return unready.map(str::to_owned);
+        }
+        match self
+            .host
+            .pods
+            .of(&self.host.objects.client, &id.namespace)
+            .await
+        {
+            Some(pods) => pods
+                .user_of(&id.manifest())
+                .map(|pod| format!("pod '{pod}' has ended")),
+            None => Some("the pods are listed".to_owned()),
+        }
+    }
+
+    /// Removes the objects in another namespace than this host gives the workload now, after its terms have changed. Returns whether
+    /// none is left there.
+    pub(super) async fn leave_namespaces(&mut self) -> bool {
+        let here = &self.verified.consent().namespace;
+        let is_elsewhere = |id: &ObjectId| !id.namespace.is_empty() && id.namespace != *here;
+        let moved: BTreeSet<_> = self
+            .inventory
+            .objects
+            .keys()
+            .filter(|id| is_elsewhere(id))
+            .cloned()
+            .collect();
+        let terms = Terms {
+            moves: self.verified.is_single(),
+            ..self.terms(Departure::Moved)
+        };
+        if let Some(pending) = self.remove_and_record(&moved, terms).await {
+            self.findings.waiting = Some(pending);
+        }
+        !self.inventory.objects.keys().any(is_elsewhere)
+    }
+
+    fn terms(&self, departure: Departure) -> Terms {
+        let volumes = self.verified.spec().volumes;
+        let policy = if departure == Departure::Moved {
+            volumes.on_move
+        } else {
+            volumes.on_delete
+        };
+        Terms {
+            departure,
+            keep: policy.into(),
+            heirs: BTreeMap::new(),
+            moves: false,
+        }
+    }
+
+    async fn remove_and_record(
+        &mut self,
+        ids: &BTreeSet<ObjectId>,
+        terms: Terms,
+    ) -> Option<String> {
+        ids.first()?;
+        let before = self.inventory.objects.len();
+        let pending = self.remove(ids, terms).await;
+        if self.inventory.objects.len() != before
+            && let Err((subject, error)) = self.write_inventory().await
+        {
+            self.findings.refuse(subject, &error);
+        }
+        pending
+    }
+
+    /// Returns the first object that is still being deleted, in words.
+    pub(super) async fn remove(
+        &mut self,
+        ids: &BTreeSet<ObjectId>,
+        terms: Terms,
+    ) -> Option<String> {
+        self.host.live.forget_ended(ids);
+        match remove(
+            self.host.objects,
+            self.verified.key(),
+            &terms,
+            &mut self.inventory,
+            ids,
+        )
+        .await
+        {
+            Ok(removal) => {
+                self.record.left.extend(removal.left);
+                removal.pending.into_iter().next()
+            }
+            Err(error) => {
+                self.findings.refuse("removal", &error);
+                None
+            }
+        }
+    }
+}

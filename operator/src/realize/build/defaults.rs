@@ -1,0 +1,62 @@
+//! The requests and limits of a guest's containers. A `ResourceQuota` refuses a container that names none.
+
+use std::collections::BTreeMap;
+
+use hanse_core::{capacity::thousandths, grant::GuestLimits, workload::GroupKind};
+use serde_json::{Value, json};
+
+/// The resources for which a quota refuses containers that name no amount, each with its default request and its default limit.
+const DEFAULTS: [(&str, &str, &str); 2] = [("cpu", "100m", "250m"), ("memory", "200Mi", "256Mi")];
+
+/// The `spec` of a `LimitRange` under which such containers start; `None` if the quota needs none.
+pub(crate) fn container_defaults(quota: &BTreeMap<String, String>) -> Option<Value> {
+    let mut defaults = json!({"type": "Container"});
+    for (resource, request, limit) in DEFAULTS {
+        let has = |prefix: &str| quota.contains_key(&format!("{prefix}{resource}"));
+        if has("") || has("requests.") || has("limits.") {
+            defaults["defaultRequest"][resource] = json!(request);
+        }
+        if has("limits.") {
+            defaults["default"][resource] = json!(limit);
+        }
+    }
+    defaults
+        .get("defaultRequest")
+        .is_some()
+        .then(|| json!({"limits": [defaults]}))
+}
+
+/// Under a quota of limits, gives a container that requests more than the default limit its request as its limit. It would be invalid otherwise.
+pub(super) fn add_limits(
+    object: &mut Value,
+    kind: &GroupKind,
+    GuestLimits { quota, .. }: &GuestLimits,
+) {
+    let Some(pod) = kind
+        .pod_pointer()
+        .filter(|_| !quota.is_empty())
+        .and_then(|it| object.pointer_mut(it))
+        .and_then(Value::as_object_mut)
+    else {
+        return;
+    };
+    let lists = pod
+        .iter_mut()
+        .filter(|(field, _)| ["containers", "initContainers"].contains(&field.as_str()));
+    let containers = lists.filter_map(|(_, list)| list.as_array_mut()).flatten();
+    for resources in containers.filter_map(|it| it.get_mut("resources")) {
+        for (resource, _, limit) in DEFAULTS {
+            let request = resources["requests"][resource].clone();
+            let is_unlimited = resources["limits"].is_null()
+                || resources["limits"]
+                    .as_object()
+                    .is_some_and(|it| !it.contains_key(resource));
+            if is_unlimited
+                && quota.contains_key(&format!("limits.{resource}"))
+                && thousandths(request.to_string().trim_matches('"')) > thousandths(limit)
+            {
+                resources["limits"][resource] = request;
+            }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Orders the workloads of one chart in a host as if they were one: the main workload waits for its companions, no object is pruned
+//! that another workload of the chart is about to take over, and removal follows the waves.
+
+use hanse_core::{id::WorkloadKey, slice::PlacementPhase};
+
+use super::{
+    ledger::Ledger,
+    objects::{inventories::Inventories, inventory::Inventory},
+    status::Reporter,
+};
+use crate::cluster::agenda::Agenda;
+
+pub(super) struct Bundles<'a> {
+    pub(super) ledger: Ledger<'a>,
+    pub(super) agenda: &'a Agenda<WorkloadKey>,
+    pub(super) inventories: &'a Inventories<'a>,
+    pub(super) reporter: &'a Reporter<'a>,
+}
+
+impl Bundles<'_> {
+    /// Marks the main workload of a companion, which may wait for it.
+    pub(super) fn wake_main(&self, key: &WorkloadKey) {
+        let inventories = self.inventories.lock();
+        let main_of = |key: &WorkloadKey| {
+            Some(
+                inventories
+                    .get(key)?
+                    .bundle
+                    .as_ref()?
+                    .main
+                    .as_ref()?
+                    .key(key),
+            )
+        };
+        // Two workloads that name each other would mark each other for ever.
+        if let Some(main) = main_of(key).filter(|main| main_of(main).is_none()) {
+            self.agenda.mark(main);
+        }
+    }
+
+    fn has_revision(&self, key: &WorkloadKey, revision: &str) -> bool {
+        self.inventories
+            .lock()
+            .get(key)
+            .and_then(|it| it.bundle.as_ref())
+            .is_some_and(|it| it.revision == revision)
+    }
+
+    pub(super) fn is_ready_at(&self, key: &WorkloadKey, revision: &str) -> bool {
+        self.has_revision(key, revision)
+            && self.reporter.current_phase(key) == Some(PlacementPhase::Ready)
+    }
+
+    fn listed_companions(&self, main: &WorkloadKey) -> Vec<WorkloadKey> {
+        let inventories = self.inventories.lock();
+        let bundle = inventories.get(main).and_then(|it| it.bundle.as_ref());
+        bundle
+            .iter()
+            .flat_map(|it| &it.companions)
+            .map(|it| it.workload.key(main))
+            .collect()
+    }
+
+    /// A companion that may still take over objects of `key`, because it lacks the revision of `main`.
+    pub(super) fn outdated_heir(
+        &self,
+        main: &WorkloadKey,
+        key: &WorkloadKey,
+    ) -> Option<WorkloadKey> {
+        let bundle = self.inventories.lock().get(main)?.bundle.clone()?;
+        let mut awaited = bundle
+            .companions
+            .iter()
+            .filter(|it| it.awaited)
+            .map(|it| it.workload.key(main));
+        awaited.find(|it| {
+            it != key && it.namespace == key.namespace && !self.has_revision(it, &bundle.revision)
+        })
+    }
+
+    /// The workload of the same chart that the removal of a companion has to wait for.
+    pub(super) fn removal_awaits(
+        &self,
+        key: &WorkloadKey,
+        inventory: &Inventory,
+    ) -> Option<WorkloadKey> {
+        let main = inventory.bundle.as_ref()?.main.as_ref()?.key(key);
+        let slice = self.ledger.slice()?;
+        if slice.placements.contains_key(&main) {
+            // An upgrade has dropped it, and the old pods may still need its objects.
+            let is_listed = self.listed_companions(&main).contains(key);
+            return match self.reporter.current_phase(&main) {
+                Some(_) if is_listed => None,
+                Some(PlacementPhase::Ready) => self.outdated_heir(&main, key),
+                Some(_) | None => Some(main),
+            };
+        }
+        let last_wave = |inventory: &Inventory| inventory.objects.values().map(|it| it.wave).max();
+        let inventories = self.inventories.lock();
+        let mut leaving = inventories
+            .iter()
+            .filter(|(other, _)| slice.removals.contains_key(*other));
+        let (later, _) = leaving.find(|(other, theirs)| {
+            theirs
+                .bundle
+                .as_ref()
+                .is_some_and(|it| it.main_key(other) == main)
+                && last_wave(theirs) > last_wave(inventory)
+        })?;
+        Some(later.clone())
+    }
+}

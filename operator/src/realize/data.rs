@@ -1,0 +1,26 @@
+//! The work of a host for `spec.data`, beside applying the objects of the driver.
+//!
+//! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary takes no more writes. [`mover`] frees a
+//! node for an application that does not fit beside its mover.
+
+mod demotion;
+mod mover;
+mod polls;
+
+use hanse_core::id::WorkloadKey;
+
+use super::{
+    ledger::Ledger,
+    objects::{Objects, inventories::Inventories},
+    state::Workloads,
+};
+use crate::cluster::{Cluster, agenda::Agenda};
+
+pub(super) struct Copies<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) ledger: Ledger<'a>,
+    pub(super) agenda: &'a Agenda<WorkloadKey>,
+    pub(super) objects: &'a Objects,
+    pub(super) inventories: &'a Inventories<'a>,
+    pub(super) workloads: &'a Workloads,
+}

@@ -1,0 +1,38 @@
+//! A former primary of `spec.data` keeps its objects. It confirms the removal of its placement once it takes no more writes.
+
+use hanse_core::{id::WorkloadKey, state::Removal};
+
+use super::Copies;
+use crate::{
+    cluster::{CallError, agenda::Next},
+    realize::{ledger::LOOK_AGAIN, remove::waves::ends},
+};
+
+impl Copies<'_> {
+    /// To be called after the objects were applied for the new role.
+    pub(crate) async fn confirm_demotion(&self, key: &WorkloadKey, removal: Removal) -> Next {
+        match self.takes_writes(key).await {
+            Ok(false) => self.ledger.confirm_removal(key, removal.epoch).await,
+            Ok(true) => Next::After(LOOK_AGAIN),
+            Err(_) => Next::Retry,
+        }
+    }
+
+    async fn takes_writes(&self, key: &WorkloadKey) -> Result<bool, CallError> {
+        let Some(inventory) = self.inventories.lock().get(key).cloned() else {
+            return Ok(false);
+        };
+        for (id, entry, _) in inventory.to_stop() {
+            let Some(object) = self.objects.get(id, &entry.version).await? else {
+                continue;
+            };
+            // A controller that has not seen the stop may be about to create a pod.
+            let observed = object.data["status"]["observedGeneration"].as_i64();
+            let is_unseen = observed.is_some() && observed < object.metadata.generation;
+            if ends(self.objects, id, entry, &object).await?.is_some() || is_unseen {
+                return Ok(true);
+            }
+        }
+        Ok(self.workloads.may_take_writes(key))
+    }
+}

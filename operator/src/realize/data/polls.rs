@@ -1,0 +1,179 @@
+//! Reads the metrics of the pods that copy data in this member.
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
+
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use hanse_core::{
+    data::Sample,
+    id::{Epoch, WorkloadKey},
+};
+use kube::api::ListParams;
+use reqwest::{Method, redirect::Policy};
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use super::Copies;
+use crate::{
+    environment::{PodAccess, http_builder},
+    realize::state::copy::{POLL_IN_HANDOVER, Polled, Target},
+};
+
+/// A database works on a request that was given up, so a short timeout would pile requests up in a pod that lacks CPU.
+const ANSWER_WITHIN: Duration = Duration::from_mins(1);
+const CONNECT_WITHIN: Duration = Duration::from_secs(3);
+const MAX_METRICS_BYTES: usize = 4 << 20;
+const POLLS_AT_ONCE: usize = 32;
+
+/// One poll.
+struct Poll {
+    key: WorkloadKey,
+    target: Target,
+    /// The pod that answered last, if it need not be looked up again.
+    address: Option<IpAddr>,
+    /// The handover whose last copy is missing.
+    handover: Option<Epoch>,
+}
+
+impl Copies<'_> {
+    /// Polls until it is dropped.
+    pub(crate) async fn poll_copies(&self) {
+        self.workloads.copy_added.notified().await;
+        let builder = http_builder()
+            .redirect(Policy::none())
+            .no_proxy()
+            .pool_max_idle_per_host(0)
+            .connect_timeout(CONNECT_WITHIN)
+            .timeout(ANSWER_WITHIN);
+        let http = match builder.tls_certs_only([]).build() {
+            Ok(http) => http,
+            Err(error) => return warn!(%error, "cannot poll the copies of data"),
+        };
+        // A slow pod delays no poll of another pod.
+        let mut polls = FuturesUnordered::new();
+        loop {
+            let due = self.due_polls(POLLS_AT_ONCE - polls.len());
+            polls.extend(due.into_iter().map(|poll| self.poll(&http, poll)));
+            if polls.is_empty() && self.workloads.count(|state| state.copy.is_some()) == 0 {
+                self.workloads.copy_added.notified().await;
+            }
+            tokio::select! {
+                Some(()) = polls.next() => {}
+                () = sleep(POLL_IN_HANDOVER / 2) => {}
+            }
+        }
+    }
+
+    /// Begins at most `room` polls. A copy also falls behind while its pod does not answer.
+    fn due_polls(&self, room: usize) -> Vec<Poll> {
+        let mut polls = Vec::new();
+        self.workloads.for_each(|key, state| {
+            let Some(watched) = &mut state.copy else {
+                return;
+            };
+            if watched.is_asked && watched.report(Instant::now()) {
+                self.agenda.mark(key.clone());
+            }
+            if polls.len() < room && watched.is_due() {
+                watched.is_asked = true;
+                polls.push(Poll {
+                    key: key.clone(),
+                    target: watched.target.clone(),
+                    address: watched.trusted_address(),
+                    handover: watched.awaited_handover(),
+                });
+            }
+        });
+        polls
+    }
+
+    async fn poll(&self, http: &reqwest::Client, poll: Poll) {
+        let polled = Polled {
+            began: Instant::now(),
+            began_ms: self.cluster.clock.now_ms(),
+            answer: self.ask_pod(http, &poll).await,
+        };
+        let needs_round = self
+            .workloads
+            .with_copy(&poll.key, poll.target.epoch, |watched| {
+                Some(watched.note(polled))
+            });
+        if needs_round == Some(true) {
+            self.agenda.mark(poll.key);
+        }
+    }
+
+    async fn ask_pod(
+        &self,
+        http: &reqwest::Client,
+        poll: &Poll,
+    ) -> Result<(IpAddr, Sample), String> {
+        let probe = poll.target.probe;
+        let (address, is_ready) = match poll.address {
+            Some(address) => (address, false),
+            None => self.find_pod(&poll.target).await?,
+        };
+        if is_ready && poll.target.is_serving_mover() {
+            return Ok((address, Sample::default()));
+        }
+        let pod = SocketAddr::new(address, probe.port);
+        if let Some((path, epoch)) = probe.copy_now.zip(poll.handover) {
+            let url = format!("http://{pod}{path}?handover={}", epoch.0);
+            self.request(http, Method::POST, &url).await;
+        }
+        let metrics = self
+            .request(http, Method::GET, &format!("http://{pod}/metrics"))
+            .await;
+        let metrics = metrics.ok_or_else(|| {
+            format!(
+                "its pod serves the operator no metrics at port {}",
+                probe.port
+            )
+        })?;
+        Ok((address, probe.read(&metrics)))
+    }
+
+    /// The body of a successful answer of at most [`MAX_METRICS_BYTES`].
+    async fn request(&self, http: &reqwest::Client, method: Method, url: &str) -> Option<String> {
+        if let PodAccess::Simulated(answer) = &self.cluster.pods {
+            return answer(url);
+        }
+        let mut answer = http
+            .request(method, url)
+            .send()
+            .await
+            .ok()?
+            .error_for_status()
+            .ok()?;
+        let mut body = Vec::new();
+        while let Some(chunk) = answer.chunk().await.ok()? {
+            body.extend(chunk);
+            if body.len() > MAX_METRICS_BYTES {
+                return None;
+            }
+        }
+        String::from_utf8(body).ok()
+    }
+
+    /// The address of the pod, and whether it is ready.
+    async fn find_pod(&self, target: &Target) -> Result<(IpAddr, bool), String> {
+        let which = ListParams::default()
+            .labels(&target.selector)
+            .fields("status.phase=Running");
+        let pods = self.objects.pods(&target.namespace, &which).await;
+        let pods = pods.map_err(|error| format!("its pods cannot be listed: {error}"))?;
+        pods.iter()
+            .filter(|pod| {
+                pod["metadata"]["deletionTimestamp"].is_null() && pod["spec"]["hostNetwork"] != true
+            })
+            .find_map(|pod| {
+                let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+                let is_ready =
+                    conditions.any(|found| found["type"] == "Ready" && found["status"] == "True");
+                Some((pod["status"]["podIP"].as_str()?.parse().ok()?, is_ready))
+            })
+            .ok_or_else(|| format!("no pod with the labels {} runs", target.selector))
+    }
+}

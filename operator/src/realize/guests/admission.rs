@@ -1,0 +1,84 @@
+//! Holds a verified guest workload to the limits of its grant.
+
+use std::collections::BTreeMap;
+
+use hanse_core::{
+    grant::{HostRules, Hosting, NotListed, OverLimit, Stay, Usage},
+    id::WorkloadKey,
+};
+
+use super::Guests;
+use crate::realize::{build::verify::Verified, objects::inventory::Inventory};
+
+/// Why a guest workload is not admitted.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unadmitted {
+    #[error("this host no longer grants the workload")]
+    Withdrawn,
+    #[error(transparent)]
+    NotListed(#[from] NotListed),
+    #[error(transparent)]
+    OverLimit(#[from] OverLimit),
+}
+
+impl Guests<'_> {
+    /// Checks the limits and books the usage under a single lock, so that two rounds cannot both take the last namespace.
+    pub(crate) fn admit(&self, verified: &mut Verified<'_>) -> Result<(), Unadmitted> {
+        if !verified.is_guest() {
+            return Ok(());
+        }
+        let hosting = self.terms.hosting.borrow().clone().unwrap_or_default();
+        let is_revoked = self.ledger.uplink.standing().borrow().revoked;
+        let mut inventories = self.inventories.lock();
+        let before = inventories
+            .get(verified.key())
+            .map(|it| it.stay)
+            .filter(|stay| !stay.ended);
+        // The last slice of a revoked member still has its placements.
+        if is_revoked && before.is_none() {
+            return Err(Unadmitted::Withdrawn);
+        }
+        let rules = check(&hosting, verified, &inventories)?;
+        let mut stay = before.unwrap_or_else(|| Stay {
+            notice_seconds: rules.notice_seconds,
+            ..Stay::default()
+        });
+        stay.usage = Usage::of(verified.spec());
+        inventories.entry(verified.key().clone()).or_default().stay = stay;
+        drop(inventories);
+        verified.set_stay(stay);
+        if before != Some(stay) {
+            // A round without a record stores the inventory.
+            self.workloads
+                .with(verified.key(), |state| state.record.take());
+        }
+        Ok(())
+    }
+
+    /// Checks the limits for a trial, and books nothing.
+    pub(crate) fn would_admit(&self, verified: &Verified<'_>) -> Result<(), Unadmitted> {
+        if !verified.is_guest() {
+            return Ok(());
+        }
+        let hosting = self.terms.hosting.borrow().clone().unwrap_or_default();
+        check(&hosting, verified, &self.inventories.lock()).map(drop)
+    }
+}
+
+/// The rules of the guest workload's grant, if the workload keeps them. Books nothing.
+fn check<'a>(
+    hosting: &'a Hosting,
+    verified: &Verified<'_>,
+    inventories: &BTreeMap<WorkloadKey, Inventory>,
+) -> Result<&'a HostRules, Unadmitted> {
+    let (key, spec) = (verified.key(), verified.spec());
+    let rules = hosting
+        .rules(key, &spec.kinds())
+        .ok_or(Unadmitted::Withdrawn)?;
+    spec.manifests
+        .iter()
+        .try_for_each(|manifest| rules.check_fields(manifest))?;
+    let admitted = inventories.iter().filter(|(_, it)| !it.stay.ended);
+    rules.check_counts(key, spec, admitted.map(|(key, it)| (key, it.stay.usage)))?;
+    Ok(rules)
+}

@@ -1,0 +1,134 @@
+//! Gathers the inputs of a placement's verification, and asks the voters where a leader's word is not enough.
+
+use hanse_core::{
+    command::{Command, SignedCommand},
+    id::{Epoch, WorkloadKey},
+    slice::{AssignedPlacement, Slice},
+    statement::Statement,
+    workload::Sealed,
+};
+use tracing::debug;
+
+use super::{
+    build::verify::{Dereferenced, Verified},
+    ledger::Ledger,
+    objects::inventories::Inventories,
+};
+use crate::{
+    authors::Authors,
+    cluster::Cluster,
+    observe::Terms,
+    seal::{Circles, SealError},
+    uplink::Uncertified,
+};
+
+pub(super) struct Inputs<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) ledger: Ledger<'a>,
+    pub(super) terms: &'a Terms,
+    pub(super) authors: &'a Authors,
+    pub(super) circles: Circles,
+    pub(super) inventories: &'a Inventories<'a>,
+}
+
+impl Inputs<'_> {
+    /// The inputs for verifying a placement. `None` while this cluster's terms, the proof of a new author or the key of a circle is
+    /// missing.
+    pub(super) async fn dereference<'a>(
+        &'a self,
+        slice: &'a Slice,
+        key: &'a WorkloadKey,
+        placement: &'a AssignedPlacement,
+    ) -> Option<Dereferenced<'a>> {
+        let knows_author = self
+            .authors
+            .accept(slice, key, &placement.home, &placement.proof)
+            .await?;
+        let (mut values, mut data_password) = (None, String::new());
+        if let Some(sealed) = sealed_in(&placement.proof).filter(|_| knows_author) {
+            values = Some(self.circles.open(key, &sealed).await);
+            if placement.role.is_some()
+                && let Ok(circle) = self.circles.key(sealed.circle).await
+            {
+                data_password = circle.data_password(key);
+            }
+        }
+        if values == Some(Err(SealError::Unanswered)) {
+            return None;
+        }
+        Some(Dereferenced {
+            is_trial: false,
+            slice,
+            key,
+            placement,
+            knows_author,
+            values,
+            data_password,
+            fence_key: self.ledger.uplink.fence_key(),
+            member: &self.cluster.member,
+            owner: &self.cluster.owner,
+            inventory: self.inventories.lock().get(key).cloned(),
+            grants: self.terms.grants.borrow().clone()?,
+            attributes: self.terms.attributes.borrow().clone()?,
+            fence: self.cluster.fence.as_ref(),
+        })
+    }
+
+    /// Whether the version needs no certificate, or has it. An edit can overtake an honest leader's slice too, so `false` is no refusal.
+    pub(super) async fn may_apply_version(&self, slice: &Slice, verified: &Verified<'_>) -> bool {
+        if !verified.needs_current_version() {
+            return true;
+        }
+        let (key, proof) = (verified.key(), &verified.placement().proof);
+        let certified = self.authors.certify_command(slice, key, proof).await;
+        if let Err(why) = certified {
+            debug!(workload = %key, %why, "a version waits until it is certified as the current version");
+        }
+        certified.is_ok()
+    }
+
+    /// Lowers the applied epoch to `epoch` if most voters confirm it: an earlier leader made the higher epoch up. `false` without an answer.
+    pub(super) async fn undo_forged_epoch(
+        &self,
+        slice: &Slice,
+        key: &WorkloadKey,
+        epoch: Epoch,
+    ) -> bool {
+        let applied = self
+            .inventories
+            .lock()
+            .get(key)
+            .map(|it| it.epoch_in(&slice.federation.id));
+        if applied <= Some(epoch) || !self.ledger.uplink.is_strict() {
+            return true;
+        }
+        let statement = Statement::Epoch {
+            workload: key.clone(),
+            host: self.cluster.member.clone(),
+            epoch,
+        };
+        let certified = self.ledger.uplink.certify(statement).await;
+        if certified.is_ok()
+            && let Some(inventory) = self.inventories.lock().get_mut(key)
+        {
+            inventory.epoch = epoch;
+        }
+        certified != Err(Uncertified::Unanswered)
+    }
+}
+
+/// The ciphertext in a command, unverified.
+fn sealed_in(proof: &SignedCommand) -> Option<Box<Sealed>> {
+    // Searching the text is far cheaper than parsing it.
+    match proof
+        .body
+        .contains(r#""ciphertext""#)
+        .then(|| proof.read())?
+        .ok()?
+    {
+        Command::PutWorkload { spec, .. } | Command::Try { spec, .. } => {
+            spec.sealed.filter(|it| **it != Sealed::WITHHELD)
+        }
+        _ => None,
+    }
+}

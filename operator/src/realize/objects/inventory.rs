@@ -1,0 +1,277 @@
+//! The record of what was applied in this cluster for a workload. It outlives this process and its volume.
+//!
+//! One `ConfigMap` per placement in the operator's namespace. It is written *before* objects are applied, with the
+//! union of old and new, and trimmed after the objects that are no longer wanted are gone: at any moment it names at
+//! least every object that may exist. The epoch in it is the fence against an older plan.
+
+mod format1;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hanse_core::{
+    grant::Stay,
+    id::{Epoch, FederationId, Generation, PublicKey, WorkloadKey},
+    slice::FederationView,
+    workload::{Bundle, GroupKind, ScalePath, Stop},
+};
+use hanse_crds::names;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::{
+    Api,
+    api::{DeleteParams, ListParams, ObjectMeta, Patch},
+};
+use serde::{Deserialize, Serialize};
+
+use super::id::ObjectId;
+use crate::cluster::{CallError, Cluster, applying, bounded, optional};
+
+pub(crate) use self::format1::migrate;
+
+/// What was applied for a workload.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Inventory {
+    /// The last epoch applied.
+    pub(crate) epoch: Epoch,
+    /// The federation that decided it; `None` if that was not noted yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) federation: Option<FederationId>,
+    /// The number of each author's last command that was applied, so that a leader cannot go back to an earlier one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) signed: BTreeMap<PublicKey, u64>,
+    /// Every object that may exist.
+    #[serde(with = "listed")]
+    pub(crate) objects: BTreeMap<ObjectId, Entry>,
+    /// What existed before, and was deleted because nothing of the workload is to run here now. When it runs again, it is still not what Hanse
+    /// made.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) stopped: BTreeSet<ObjectId>,
+    /// The claims, objects with claim templates and `CronJob`s that are idle here while another host runs their pods.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) elsewhere: BTreeSet<ObjectId>,
+    /// Claims that existed when the workload started here, each with the generation in which that is reported.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) old_claims: BTreeMap<String, Generation>,
+    /// The ties of the workload, which its removal needs too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) bundle: Option<Box<Bundle>>,
+    /// The namespace that Hanse made for a guest, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) made_namespace: Option<String>,
+    /// The usage and the notice of a guest.
+    #[serde(default, skip_serializing_if = "is_blank")]
+    pub(crate) stay: Stay,
+    /// Whether it is stored in format 1, so that its objects may still have the marks of that format.
+    #[serde(skip)]
+    pub(crate) needs_migration: bool,
+}
+
+fn is_blank(stay: &Stay) -> bool {
+    *stay == Stay::default()
+}
+
+impl Inventory {
+    /// The last epoch applied, as one of this federation. To a federation that was founded after the one that decided it was lost,
+    /// every epoch is a new one.
+    pub(crate) fn epoch_in(&self, federation: &FederationId) -> Epoch {
+        match &self.federation {
+            Some(decided) if decided != federation => Epoch(0),
+            Some(_) | None => self.epoch,
+        }
+    }
+
+    /// Forgets the numbers of commands if another ledger than that of `federation` has given them. One that was founded anew, or went on
+    /// without a majority of its voters, may lack the last commands, and gives their numbers again.
+    pub(crate) fn forget_numbers_of_others(&mut self, federation: &FederationView) {
+        let began = federation.succession.map_or(1, |it| it.index);
+        if self.epoch_in(&federation.id) < Epoch(began) {
+            self.signed.clear();
+        }
+    }
+
+    /// The kinds to watch, each with the version to watch it in.
+    pub(crate) fn kinds(&self) -> Vec<(GroupKind, String)> {
+        let kinds = self.objects.iter();
+        let kinds = kinds.map(|(id, entry)| (id.group_kind(), entry.version.clone()));
+        kinds.collect::<BTreeMap<_, _>>().into_iter().collect()
+    }
+
+    /// The objects that must not run while this member's lease is over, and how each is stopped.
+    pub(crate) fn to_stop(&self) -> impl Iterator<Item = (&ObjectId, &Entry, Stop)> {
+        let objects = self.objects.iter();
+        objects.filter_map(|(id, entry)| Some((id, entry, entry.stop?)))
+    }
+
+    /// Whether anything here must not run while this member's lease is over.
+    pub(crate) fn stops_with_lease(&self) -> bool {
+        self.to_stop().next().is_some()
+    }
+
+    /// The objects with Hanse's marks, each with where it has its replicas if it scales.
+    pub(crate) fn marked(&self) -> Vec<(ObjectId, ScalePath)> {
+        let made = self.objects.iter().filter(|(id, entry)| {
+            // A Namespace that existed before has none.
+            entry.made || !id.is("", "Namespace")
+        });
+        made.map(|(id, entry)| (id.clone(), entry.scale.clone()))
+            .collect()
+    }
+}
+
+/// What is known of an object that was applied.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Entry {
+    /// The version it was written in, such as `v1`.
+    pub(crate) version: String,
+    /// The wave it was applied in; the last is removed first.
+    pub(crate) wave: u8,
+    /// Whether Hanse made it. What existed before is never deleted, except to stop it with the lease.
+    pub(crate) made: bool,
+    /// How it is stopped when this member's lease ends; `None` if it may run on or runs nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stop: Option<Stop>,
+    /// Where it has its replicas, if it scales.
+    #[serde(default, skip_serializing_if = "ScalePath::is_usual")]
+    pub(crate) scale: ScalePath,
+}
+
+/// A map by [`ObjectId`] as a list, because a key of JSON is a string.
+mod listed {
+    use std::collections::BTreeMap;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::{Entry, ObjectId};
+
+    #[derive(Serialize, Deserialize)]
+    struct Item {
+        #[serde(flatten)]
+        id: ObjectId,
+        #[serde(flatten)]
+        entry: Entry,
+    }
+
+    pub(super) fn serialize<S: Serializer>(
+        objects: &BTreeMap<ObjectId, Entry>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(objects.iter().map(|(id, entry)| Item {
+            id: id.clone(),
+            entry: entry.clone(),
+        }))
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<BTreeMap<ObjectId, Entry>, D::Error> {
+        let items = Vec::<Item>::deserialize(deserializer)?;
+        Ok(items
+            .into_iter()
+            .map(|Item { id, entry }| (id, entry))
+            .collect())
+    }
+}
+
+const WORKLOAD: &str = "workload";
+const INVENTORY: &str = "inventory";
+
+/// The inventories of one page of a list.
+const PAGE: u32 = 500;
+
+type Inventories = BTreeMap<WorkloadKey, Inventory>;
+
+/// Every inventory in this cluster that can be read, and an error if one cannot: its objects would never be removed.
+pub(crate) async fn list(
+    cluster: &Cluster,
+) -> Result<(Inventories, Result<(), CallError>), CallError> {
+    let selector = format!("{}={}", names::INVENTORY_LABEL, names::TRUE);
+    let mut which = ListParams::default().labels(&selector).limit(PAGE);
+    let (mut inventories, mut unreadable) = (Inventories::new(), Ok(()));
+    loop {
+        let page = bounded(api(cluster).list(&which)).await?;
+        for map in page.items {
+            match read(map) {
+                Ok((key, inventory)) => drop(inventories.insert(key, inventory)),
+                Err(error) => unreadable = Err(error),
+            }
+        }
+        which.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        if which.continue_token.is_none() {
+            return Ok((inventories, unreadable));
+        }
+    }
+}
+
+/// The inventory of `key`, as the API server has it; `None` if it has none.
+pub(crate) async fn find(
+    cluster: &Cluster,
+    key: &WorkloadKey,
+) -> Result<Option<Inventory>, CallError> {
+    let found = optional(api(cluster).get(&name(key))).await?;
+    let found = found.map(read).transpose()?;
+    Ok(found.map(|(_, inventory)| inventory))
+}
+
+fn read(map: ConfigMap) -> Result<(WorkloadKey, Inventory), CallError> {
+    let name = map.metadata.name.unwrap_or_default();
+    let data = map.data.unwrap_or_default();
+    let key = data.get(WORKLOAD).and_then(|key| key.parse().ok());
+    let inventory = data.get(INVENTORY);
+    let inventory = inventory.and_then(|text| {
+        serde_json::from_str(text)
+            .ok()
+            .or_else(|| format1::parse(text))
+    });
+    key.zip(inventory).ok_or_else(|| {
+        CallError::Unavailable(format!(
+            "the inventory in ConfigMap '{name}' is not readable"
+        ))
+    })
+}
+
+/// Writes the inventory of `key`. The API server has stored it when this returns.
+pub(crate) async fn write(
+    cluster: &Cluster,
+    key: &WorkloadKey,
+    inventory: &Inventory,
+) -> Result<(), CallError> {
+    let text = serde_json::to_string(inventory).unwrap_or_default();
+    let map = ConfigMap {
+        metadata: ObjectMeta {
+            name: Some(name(key)),
+            labels: Some(BTreeMap::from([(
+                names::INVENTORY_LABEL.into(),
+                names::TRUE.into(),
+            )])),
+            ..ObjectMeta::default()
+        },
+        data: Some(BTreeMap::from([
+            (WORKLOAD.into(), key.to_string()),
+            (INVENTORY.into(), text),
+        ])),
+        ..ConfigMap::default()
+    };
+    let parameters = applying();
+    bounded(api(cluster).patch(&name(key), &parameters, &Patch::Apply(&map)))
+        .await
+        .map(drop)
+}
+
+/// Deletes the inventory of `key`.
+pub(crate) async fn delete(cluster: &Cluster, key: &WorkloadKey) -> Result<(), CallError> {
+    optional(api(cluster).delete(&name(key), &DeleteParams::default()))
+        .await
+        .map(drop)
+}
+
+fn api(cluster: &Cluster) -> Api<ConfigMap> {
+    Api::namespaced(cluster.client.clone(), &cluster.namespace)
+}
+
+/// The name contains the id of the key, because a key can be longer than a name.
+fn name(key: &WorkloadKey) -> String {
+    format!("hanse-{}", key.id())
+}

@@ -1,0 +1,172 @@
+//! The pods of a namespace, listed once for all its workloads, and less often the more pods there are.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use hanse_core::{
+    health::pods_say,
+    workload::{ManifestId, references},
+};
+use k8s_openapi::api::core::v1::{Event, Pod};
+use kube::{
+    Api, Client,
+    api::{ApiResource, DynamicObject, ListParams},
+};
+use parking_lot::Mutex;
+use serde_json::json;
+use tokio::time::Instant;
+use tracing::debug;
+
+use crate::cluster::{CallError, bounded};
+
+/// A list is used for this long, and for [`PER_POD`] more for each pod, up to [`LONGEST`].
+const SHORTEST: Duration = Duration::from_secs(4);
+const PER_POD: Duration = Duration::from_millis(30);
+const LONGEST: Duration = Duration::from_mins(1);
+
+/// The objects of one page. Only the first page of Events is read.
+const PAGE: u32 = 500;
+
+/// The reasons of the Events that say why a pod is not made or does not start, where no status does.
+const REASONS: [&str; 2] = ["FailedCreate", "FailedMount"];
+
+#[derive(Default)]
+pub(crate) struct PodLists(Mutex<BTreeMap<String, Cached>>);
+
+struct Cached {
+    expires: Instant,
+    pods: Option<Arc<PodList>>,
+}
+
+/// The facts that rounds need about the pods of one namespace.
+#[derive(Default)]
+pub(crate) struct PodList {
+    count: u32,
+    troubled: Vec<TroubledPod>,
+    /// One pod for each object that pods refer to.
+    users: BTreeMap<ManifestId, String>,
+    /// The message of the last warning about each object, by UID.
+    warnings: BTreeMap<String, String>,
+}
+
+struct TroubledPod {
+    /// Each as `key=value`.
+    labels: BTreeSet<String>,
+    words: String,
+}
+
+impl PodLists {
+    /// The newest list; `None` if there is none yet. Only the caller that finds it expired waits for the API server.
+    pub(crate) async fn of(&self, client: &Client, namespace: &str) -> Option<Arc<PodList>> {
+        let now = Instant::now();
+        {
+            let mut lists = self.0.lock();
+            lists.retain(|_, it| now < it.expires + LONGEST);
+            let cached = lists.entry(namespace.to_owned()).or_insert(Cached {
+                expires: now,
+                pods: None,
+            });
+            if now < cached.expires {
+                return cached.pods.clone();
+            }
+            cached.expires = now + LONGEST / 4;
+        }
+        let listed = PodList::read(client, namespace)
+            .await
+            .inspect_err(|error| debug!(namespace, %error, "cannot list pods"));
+        let pods = Arc::new(listed.ok()?);
+        let expires = Instant::now() + LONGEST.min(SHORTEST + PER_POD * pods.count);
+        self.0.lock().insert(
+            namespace.to_owned(),
+            Cached {
+                expires,
+                pods: Some(pods.clone()),
+            },
+        );
+        Some(pods)
+    }
+}
+
+impl PodList {
+    async fn read(client: &Client, namespace: &str) -> Result<Self, CallError> {
+        let mut list = Self::default();
+        let events: Api<Event> = Api::namespaced(client.clone(), namespace);
+        for reason in REASONS {
+            // Without the right to list Events, the pods still have something to say.
+            let found = bounded(
+                events.list(
+                    &ListParams::default()
+                        .fields(&format!("reason={reason}"))
+                        .limit(PAGE),
+                ),
+            )
+            .await;
+            list.warnings.extend(
+                found
+                    .into_iter()
+                    .flatten()
+                    .filter_map(|it| it.involved_object.uid.zip(it.message)),
+            );
+        }
+        let pods = Api::namespaced_with(client.clone(), namespace, &ApiResource::erase::<Pod>(&()));
+        let mut page = ListParams::default()
+            .fields("status.phase!=Succeeded,status.phase!=Failed")
+            .limit(PAGE);
+        loop {
+            let found = bounded(pods.list(&page)).await?;
+            found.items.into_iter().for_each(|pod| list.add(pod));
+            page.continue_token = found.metadata.continue_.filter(|token| !token.is_empty());
+            if page.continue_token.is_none() {
+                return Ok(list);
+            }
+        }
+    }
+
+    fn add(
+        &mut self,
+        DynamicObject {
+            metadata, mut data, ..
+        }: DynamicObject,
+    ) {
+        let name = metadata.name.unwrap_or_default();
+        self.count += 1;
+        for used in references(&data["spec"].take().into()) {
+            self.users.entry(used).or_insert_with(|| name.clone());
+        }
+        let warning = metadata
+            .uid
+            .and_then(|uid| self.warnings.get(&uid))
+            .filter(|_| data["status"]["phase"] == "Pending");
+        data["metadata"] = json!({"name": name});
+        if let Some(words) =
+            pods_say(&[data]).or_else(|| Some(format!("pod '{name}' does not start: {}", warning?)))
+        {
+            let labels = metadata
+                .labels
+                .iter()
+                .flatten()
+                .map(|(key, value)| format!("{key}={value}"))
+                .collect();
+            self.troubled.push(TroubledPod { labels, words });
+        }
+    }
+
+    /// Why the pods with these labels, as `a=b,c=d`, do not start, or why the object with this UID cannot create them.
+    pub(crate) fn trouble(&self, labels: &str, uid: &str) -> Option<String> {
+        let pod = self
+            .troubled
+            .iter()
+            .find(|pod| labels.split(',').all(|it| pod.labels.contains(it)));
+        pod.map(|it| &it.words)
+            .or_else(|| self.warnings.get(uid))
+            .cloned()
+    }
+
+    /// A pod that refers to this object.
+    pub(crate) fn user_of(&self, id: &ManifestId) -> Option<&str> {
+        self.users.get(id).map(String::as_str)
+    }
+}

@@ -1,0 +1,110 @@
+//! This process's memory of each workload. A restart loses it, and the next round rebuilds it.
+//!
+//! [`record`] has the applied objects, [`exposure`] the targets of host names, and [`copy`] the state of the copy of the data.
+
+pub(super) mod copy;
+pub(super) mod exposure;
+pub(super) mod record;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use hanse_core::{
+    health::Rules,
+    id::{Generation, WorkloadKey},
+    state::Removal,
+};
+use parking_lot::Mutex;
+use tokio::{sync::Notify, time::Instant};
+
+use self::{copy::Watched, exposure::Exposure, record::Record};
+use super::build::verify::Verified;
+
+/// Everything that this process remembers of one workload.
+#[derive(Default)]
+pub(super) struct WorkloadState {
+    /// The objects that were applied last, so that an unchanged workload needs no call.
+    pub(super) record: Option<Record>,
+    /// The author's compiled health rules, and the generation that they are from.
+    rules: Option<(Generation, Arc<Rules>)>,
+    /// Since when an object with pods is not ready.
+    pub(super) unready_since: Option<Instant>,
+    exposure: Option<Box<Exposure>>,
+    pub(super) copy: Option<Box<Watched>>,
+    pub(super) unschedulable: Option<Unschedulable>,
+    /// The removal under way, which needs no further certificate.
+    pub(super) certified_removal: Option<Removal>,
+}
+
+/// The wait of an application for a node: its start, and whether the mover is away meanwhile.
+#[derive(Clone, Copy)]
+pub(super) struct Unschedulable {
+    pub(super) since: Instant,
+    pub(super) is_away: bool,
+}
+
+/// The states of all workloads, under one lock. A closure that gets a state must not call these methods.
+#[derive(Default)]
+pub(super) struct Workloads {
+    states: Mutex<BTreeMap<WorkloadKey, WorkloadState>>,
+    /// Wakes the task that polls the copies.
+    pub(super) copy_added: Notify,
+}
+
+impl Workloads {
+    /// Passes the workload's state to `visit`. Returns `None` if the workload has no state.
+    pub(super) fn with<T>(
+        &self,
+        key: &WorkloadKey,
+        visit: impl FnOnce(&mut WorkloadState) -> Option<T>,
+    ) -> Option<T> {
+        self.states.lock().get_mut(key).and_then(visit)
+    }
+
+    /// Passes the workload's state to `change`, and creates the state first if necessary.
+    pub(super) fn update<T>(
+        &self,
+        key: &WorkloadKey,
+        change: impl FnOnce(&mut WorkloadState) -> T,
+    ) -> T {
+        change(self.states.lock().entry(key.clone()).or_default())
+    }
+
+    pub(super) fn for_each(&self, mut visit: impl FnMut(&WorkloadKey, &mut WorkloadState)) {
+        for (key, state) in self.states.lock().iter_mut() {
+            visit(key, state);
+        }
+    }
+
+    pub(super) fn count(&self, counts: impl Fn(&WorkloadState) -> bool) -> usize {
+        self.states
+            .lock()
+            .values()
+            .filter(|state| counts(state))
+            .count()
+    }
+
+    /// Drops the whole state of a workload that is removed, evicted, or gone from the slice.
+    pub(super) fn forget(&self, key: &WorkloadKey) {
+        self.states.lock().remove(key);
+    }
+
+    pub(super) fn record(&self, key: &WorkloadKey) -> Option<Record> {
+        self.with(key, |state| state.record.clone())
+    }
+
+    /// Compiles the health rules of a verified placement, unless the rules of its generation are compiled.
+    pub(super) fn learn_rules(&self, verified: &Verified<'_>) {
+        let key = verified.key();
+        let generation = verified.placement().generation;
+        if self.with(key, |state| Some(state.rules.as_ref()?.0)) != Some(generation) {
+            let rules = Arc::new(Rules::of(&verified.spec().health_rules()));
+            self.update(key, |state| state.rules = Some((generation, rules)));
+        }
+    }
+
+    /// The health rules that were compiled last for a workload.
+    pub(super) fn rules(&self, key: &WorkloadKey) -> Arc<Rules> {
+        self.with(key, |state| Some(state.rules.as_ref()?.1.clone()))
+            .unwrap_or_default()
+    }
+}

@@ -1,0 +1,368 @@
+//! The state of the copies of data in this member, from the metrics of their pods.
+
+use std::{net::IpAddr, time::Duration};
+
+use hanse_core::{
+    data::{CopyReport, Probe, Role, Sample},
+    id::{Epoch, WorkloadKey},
+};
+use tokio::time::Instant;
+
+use super::Workloads;
+use crate::realize::build::verify::Verified;
+
+/// Shorter than the time after which `PostgreSQL` forgets the last message of a lost primary.
+const POLL_EVERY: Duration = Duration::from_secs(2);
+
+/// During a handover or a promotion, in which the application takes no writes.
+pub(crate) const POLL_IN_HANDOVER: Duration = Duration::from_millis(250);
+
+/// A pod that answers slowly gets as long again for its own work, up to half of the smallest `maxLoss`.
+const MAX_REST: Duration = Duration::from_secs(5);
+
+/// A copy that only got newer is reported this often: each report rewrites a status.
+const REPORT_EVERY: Duration = Duration::from_secs(5);
+
+/// Polls that fail in a row before the report says so: a pod may just be restarting.
+const FAILURES_TO_REPORT: u32 = 3;
+
+/// A handover waits for the copy that is under way and for a last copy. These two and the copy before them may each take `maxLoss`.
+const HANDOVER_COPIES: u32 = 3;
+
+/// The pod to poll, and the rules for its answers.
+#[derive(Clone)]
+pub(crate) struct Target {
+    pub(crate) epoch: Epoch,
+    pub(crate) role: Role,
+    pub(crate) probe: &'static Probe,
+    pub(crate) namespace: String,
+    pub(crate) selector: String,
+    max_loss: Duration,
+}
+
+pub(crate) struct Watched {
+    pub(crate) target: Target,
+    /// When it got its role.
+    since: Instant,
+    address: Option<IpAddr>,
+    due: Instant,
+    /// A pod gets one request at a time.
+    pub(crate) is_asked: bool,
+    /// Whether the placement's objects are ready.
+    is_ready: bool,
+    failures: u32,
+    refuses_writes: bool,
+    /// The start of a poll, and the age of the copy then. A step of the wall clock changes neither.
+    age: Option<(Instant, Duration)>,
+    copy: CopyReport,
+    reported: (CopyReport, Instant),
+}
+
+/// An answer of a pod, with the start of the poll on both clocks.
+pub(crate) struct Polled {
+    pub(crate) began: Instant,
+    pub(crate) began_ms: u64,
+    pub(crate) answer: Result<(IpAddr, Sample), String>,
+}
+
+impl Target {
+    /// `None` for a mover that has nothing to tell in its role.
+    pub(crate) fn of(verified: &Verified<'_>) -> Option<Self> {
+        let (spec, placement) = (verified.spec(), verified.placement());
+        let (driver, role) = (spec.driver()?, placement.role?);
+        let is_polled = match role {
+            Role::Follower { .. } => true,
+            Role::Primary => !verified.is_idle(),
+            Role::Source | Role::Diverged => driver.probe.writable.is_some(),
+        };
+        let (_, labels) = (driver.endpoint)(spec, verified.key());
+        let labels = labels.as_object()?.iter();
+        let labels: Vec<_> = labels
+            .filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)))
+            .collect();
+        is_polled.then_some(Self {
+            epoch: placement.epoch,
+            role,
+            probe: &driver.probe,
+            namespace: verified.consent().namespace.clone(),
+            selector: labels.join(","),
+            max_loss: spec.data.as_ref()?.max_loss(),
+        })
+    }
+
+    fn handover(&self) -> Option<Epoch> {
+        match self.role {
+            Role::Follower { handover } => handover,
+            Role::Primary | Role::Source | Role::Diverged => None,
+        }
+    }
+
+    /// Whether the pod is a primary's mover, which has something to tell only while it is not ready.
+    pub(crate) fn is_serving_mover(&self) -> bool {
+        self.role == Role::Primary && self.probe.writable.is_none()
+    }
+}
+
+impl Watched {
+    fn new(target: Target) -> Self {
+        let now = Instant::now();
+        Self {
+            target,
+            since: now,
+            address: None,
+            due: now,
+            is_asked: false,
+            is_ready: true,
+            failures: 0,
+            refuses_writes: false,
+            age: None,
+            copy: CopyReport::default(),
+            reported: (CopyReport::default(), now),
+        }
+    }
+
+    pub(crate) fn is_due(&self) -> bool {
+        let has_stopped = self.target.role == Role::Diverged && self.refuses_writes;
+        let is_well =
+            self.target.is_serving_mover() && self.is_ready && self.copy.problem.is_none();
+        !self.is_asked && !has_stopped && !is_well && self.due <= Instant::now()
+    }
+
+    /// The handover whose last writes it may still lack. The leader compares a position in a log with the source's.
+    pub(crate) fn awaited_handover(&self) -> Option<Epoch> {
+        let has_position = self.target.probe.position.is_some();
+        let handover = self.target.handover();
+        handover.filter(|_| has_position || self.copy.complete_for != handover)
+    }
+
+    /// The primary of a database may change within this cluster, and only that pod can tell whether writes have ended.
+    pub(crate) fn trusted_address(&self) -> Option<IpAddr> {
+        self.address.filter(|_| match self.target.role {
+            Role::Follower { .. } => true,
+            Role::Primary => !self.refuses_writes && !self.target.is_serving_mover(),
+            Role::Source | Role::Diverged => false,
+        })
+    }
+
+    fn hurries(&self) -> bool {
+        match self.target.role {
+            Role::Primary => self.refuses_writes,
+            Role::Source | Role::Diverged => !self.refuses_writes,
+            Role::Follower { .. } => self.awaited_handover().is_some(),
+        }
+    }
+
+    /// Returns whether the workload needs a round.
+    pub(crate) fn note(&mut self, polled: Polled) -> bool {
+        let refused_writes = self.refuses_writes;
+        match polled.answer {
+            Ok((address, sample)) => {
+                (self.address, self.failures) = (Some(address), 0);
+                self.note_sample(sample, polled.began);
+            }
+            Err(error) => self.note_failure(error),
+        }
+        let age = self.age_at(polled.began).map(|age| age.as_millis());
+        self.copy.as_of_ms = age.map(|age| {
+            polled
+                .began_ms
+                .saturating_sub(age.try_into().unwrap_or(u64::MAX))
+        });
+        let took = polled.began.elapsed();
+        self.is_asked = false;
+        self.due = polled.began
+            + if self.hurries() {
+                POLL_IN_HANDOVER
+            } else {
+                POLL_EVERY.max(took + took.min(MAX_REST))
+            };
+        self.report(polled.began + took) || refused_writes != self.refuses_writes
+    }
+
+    fn note_failure(&mut self, error: String) {
+        (self.address, self.failures) = (None, self.failures.saturating_add(1));
+        if self.failures < FAILURES_TO_REPORT {
+            return;
+        }
+        match self.target.role {
+            // The fence has ended its database.
+            Role::Diverged => self.refuses_writes = true,
+            Role::Primary if !self.is_ready => {
+                let remedy = "if it has lost its data, start a copy with `kubectl hanse promote`";
+                self.copy.problem = Some(format!("{error}; {remedy}"));
+            }
+            Role::Follower { .. } if self.age.is_some() || self.copy.is_busy => {
+                (self.copy.problem, self.copy.is_busy) = (Some(error), false);
+            }
+            Role::Primary | Role::Source | Role::Follower { .. } => {}
+        }
+    }
+
+    fn age_at(&self, now: Instant) -> Option<Duration> {
+        let (then, age) = self.age?;
+        Some(age.saturating_add(now.saturating_duration_since(then)))
+    }
+
+    fn note_sample(&mut self, sample: Sample, began: Instant) {
+        self.refuses_writes = sample.is_writable == Some(false);
+        self.copy.problem = sample.problem;
+        self.copy.position = sample.position;
+        // A database that has lost its source names the timeline of its last restart point.
+        self.copy.timeline = self.copy.timeline.max(sample.timeline);
+        self.copy.refuses_primary = sample.refuses_primary;
+        self.copy.is_busy = sample.is_busy;
+        match self.target.role {
+            Role::Source => {
+                self.copy.complete_for = self.refuses_writes.then_some(self.target.epoch);
+            }
+            Role::Primary | Role::Diverged => {}
+            Role::Follower { handover } if self.target.probe.always_knows_age => {
+                self.age = sample.age.map(|age| (began, age));
+                self.copy.complete_for = handover.filter(|_| sample.handover == handover);
+            }
+            Role::Follower { handover } => {
+                let known = self.age_at(began);
+                let is_newer = |age: &Duration| {
+                    known.is_none_or(|known| *age < known && !sample.is_disconnected)
+                };
+                if let Some(age) = sample.age.filter(is_newer) {
+                    self.age = Some((began, age));
+                }
+                // This counts only with a leader or a source of an earlier release, which know no last position.
+                if self
+                    .age_at(began)
+                    .is_some_and(|age| age < began - self.since)
+                {
+                    self.copy.complete_for = handover;
+                }
+            }
+        }
+    }
+
+    /// Whether a mover that reports no problem may still be making the last copy of a handover.
+    fn is_finishing_handover(&self, now: Instant) -> bool {
+        let limit = self.target.max_loss * HANDOVER_COPIES;
+        self.target.probe.copy_now.is_some()
+            && self.target.handover().is_some()
+            && self.copy.problem.is_none()
+            && self.age_at(now).is_some_and(|age| age <= limit)
+    }
+
+    /// Takes the copy's state at `now` into its report, if that is due.
+    pub(crate) fn report(&mut self, now: Instant) -> bool {
+        self.copy.is_current = self
+            .age_at(now)
+            .is_some_and(|age| age <= self.target.max_loss);
+        // The leader abandons a handover to a copy that is neither current nor busy.
+        self.copy.is_busy |= !self.copy.is_current && self.is_finishing_handover(now);
+        let (last, at) = &self.reported;
+        let state = |copy: &CopyReport| CopyReport {
+            as_of_ms: copy.as_of_ms.map(|_| 0),
+            position: 0,
+            ..copy.clone()
+        };
+        // The time of one copy varies by milliseconds from poll to poll.
+        let seconds = |copy: &CopyReport| copy.as_of_ms.map(|ms| ms / 1_000);
+        let has_moved = last.position != self.copy.position;
+        let is_newer = has_moved || seconds(last) != seconds(&self.copy);
+        let is_awaited = self.target.handover().is_some() || self.target.role == Role::Source;
+        let is_due = state(last) != state(&self.copy)
+            || has_moved && is_awaited
+            || is_newer && at.elapsed() >= REPORT_EVERY;
+        if is_due {
+            self.reported = (self.copy.clone(), Instant::now());
+        }
+        is_due
+    }
+}
+
+impl Workloads {
+    /// Takes over the role of a placement that was just applied. Without a target the copy is no longer polled.
+    pub(crate) fn learn_copy(&self, key: &WorkloadKey, target: Option<Target>) {
+        let Some(target) = target else {
+            self.with(key, |state| state.copy.take());
+            return;
+        };
+        self.update(key, |state| match &mut state.copy {
+            Some(watched) if watched.target.epoch == target.epoch => {
+                if watched.target.role != target.role {
+                    watched.since = Instant::now();
+                    watched.due = Instant::now();
+                    watched.failures = 0;
+                }
+                watched.target = target;
+            }
+            before => {
+                // A replica refuses writes until its promotion is over.
+                let was_replica = before
+                    .as_ref()
+                    .is_some_and(|watched| watched.refuses_writes);
+                let mut watched = Watched::new(target);
+                watched.refuses_writes = was_replica && watched.target.role == Role::Primary;
+                *before = Some(Box::new(watched));
+            }
+        });
+        self.copy_added.notify_one();
+    }
+
+    /// Passes the workload's copy to `visit`. Returns `None` if no copy is polled at this epoch.
+    pub(crate) fn with_copy<T>(
+        &self,
+        key: &WorkloadKey,
+        epoch: Epoch,
+        visit: impl FnOnce(&mut Watched) -> Option<T>,
+    ) -> Option<T> {
+        self.with(key, |state| {
+            let watched = state.copy.as_deref_mut();
+            watched
+                .filter(|watched| watched.target.epoch == epoch)
+                .and_then(visit)
+        })
+    }
+
+    pub(crate) fn note_readiness(&self, key: &WorkloadKey, is_ready: bool) {
+        self.with(key, |state| {
+            let watched = state.copy.as_mut()?;
+            watched.is_ready = is_ready;
+            if is_ready && watched.target.role == Role::Primary && watched.failures > 0 {
+                watched.copy.problem = None;
+                watched.report(Instant::now());
+            }
+            Some(())
+        });
+    }
+
+    /// The report about the copy at this epoch.
+    pub(crate) fn copy_report(&self, key: &WorkloadKey, epoch: Epoch) -> Option<Box<CopyReport>> {
+        self.with_copy(key, epoch, |watched| {
+            let (report, _) = &watched.reported;
+            let is_follower = matches!(watched.target.role, Role::Follower { .. });
+            (is_follower || *report != CopyReport::default()).then(|| report.clone().into())
+        })
+    }
+
+    /// Why the primary of this epoch takes no writes, as far as its pod has said.
+    pub(crate) fn why_unwritable(&self, key: &WorkloadKey, epoch: Epoch) -> Option<String> {
+        self.with_copy(key, epoch, |watched| {
+            if watched.target.role != Role::Primary {
+                return None;
+            }
+            if watched.refuses_writes {
+                return Some("its database takes no writes yet".to_owned());
+            }
+            watched
+                .copy
+                .problem
+                .clone()
+                .filter(|_| watched.failures == 0)
+        })
+    }
+
+    /// Whether the pod of a former primary has not yet said that it refuses writes.
+    pub(crate) fn may_take_writes(&self, key: &WorkloadKey) -> bool {
+        self.with(key, |state| Some(state.copy.as_ref()?.refuses_writes)) == Some(false)
+    }
+}
+
+#[cfg(test)]
+mod tests;

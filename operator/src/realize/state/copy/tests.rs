@@ -1,0 +1,115 @@
+use hanse_core::workload::DataDriver;
+
+use super::*;
+
+fn target(driver: DataDriver, role: Role) -> Target {
+    Target {
+        epoch: Epoch(1),
+        role,
+        probe: &driver.declaration().probe,
+        namespace: String::new(),
+        selector: String::new(),
+        max_loss: Duration::from_secs(30),
+    }
+}
+
+fn follower(driver: DataDriver, handover: Option<Epoch>) -> Watched {
+    Watched::new(target(driver, Role::Follower { handover }))
+}
+
+fn aged(seconds: u64) -> Sample {
+    Sample {
+        age: Some(Duration::from_secs(seconds)),
+        ..Sample::default()
+    }
+}
+
+/// The state after a poll `second`s after the role began.
+fn poll(watched: &mut Watched, second: u64, sample: Sample) -> CopyReport {
+    watched.note(Polled {
+        began: watched.since + Duration::from_secs(second),
+        began_ms: 100_000 + second * 1_000,
+        answer: Ok(([10, 0, 0, 1].into(), sample)),
+    });
+    watched.copy.clone()
+}
+
+#[tokio::test]
+async fn a_movers_copy_is_complete_only_for_the_handover_that_it_names() {
+    let mut watched = follower(DataDriver::Volumes, Some(Epoch(9)));
+    for (named, expected) in [(None, None), (Some(8), None), (Some(9), Some(Epoch(9)))] {
+        let sample = Sample {
+            handover: named.map(Epoch),
+            ..aged(0)
+        };
+        assert_eq!(poll(&mut watched, 4, sample).complete_for, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_slow_mover_is_busy_in_a_handover_until_it_fails_or_has_had_time_for_two_copies() {
+    let mut watched = follower(DataDriver::Volumes, Some(Epoch(9)));
+    let slow = poll(&mut watched, 12, aged(40));
+    assert!(slow.is_busy && !slow.is_current);
+    let failing = Sample {
+        problem: Some("the primary is unreachable".to_owned()),
+        ..aged(41)
+    };
+    assert!(!poll(&mut watched, 13, failing).is_busy);
+    assert!(!poll(&mut watched, 63, aged(91)).is_busy);
+    let mut outside_a_handover = follower(DataDriver::Volumes, None);
+    assert!(!poll(&mut outside_a_handover, 12, aged(40)).is_busy);
+}
+
+#[tokio::test]
+async fn a_copy_keeps_its_time_and_falls_behind_when_its_source_is_gone() {
+    let mut watched = follower(DataDriver::CloudNativePG, None);
+    assert!(poll(&mut watched, 2, aged(1)).is_current);
+    // The last commit of a source whose clock was ahead seems recent by now.
+    let by_the_sources_clock = Sample {
+        is_disconnected: true,
+        ..aged(0)
+    };
+    for sample in [Sample::default(), by_the_sources_clock] {
+        let late = poll(&mut watched, 32, sample);
+        assert_eq!((late.as_of_ms, late.is_current), (Some(101_000), false));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_pod_gets_one_request_at_a_time_and_a_rest_after_it() {
+    let mut watched = follower(DataDriver::CloudNativePG, None);
+    watched.is_asked = true;
+    tokio::time::advance(Duration::from_secs(15)).await;
+    assert!(!watched.is_due());
+    assert!(poll(&mut watched, 0, aged(1)).is_current);
+    assert_eq!(watched.due, Instant::now() + MAX_REST);
+}
+
+#[tokio::test]
+async fn a_promoted_database_is_unwritable_until_it_says_otherwise() {
+    let workloads = Workloads::default();
+    let key = "acme/shop/db".parse().unwrap();
+    let answer = |is_writable| {
+        let sample = Sample {
+            is_writable: Some(is_writable),
+            ..Sample::default()
+        };
+        workloads.update(&key, |state| poll(state.copy.as_mut().unwrap(), 1, sample));
+    };
+    let replica = target(DataDriver::CloudNativePG, Role::Follower { handover: None });
+    workloads.learn_copy(&key, Some(replica.clone()));
+    answer(false);
+    let promoted = Target {
+        epoch: Epoch(2),
+        role: Role::Primary,
+        ..replica
+    };
+    workloads.learn_copy(&key, Some(promoted));
+    assert_eq!(
+        workloads.why_unwritable(&key, Epoch(2)).as_deref(),
+        Some("its database takes no writes yet")
+    );
+    answer(true);
+    assert_eq!(workloads.why_unwritable(&key, Epoch(2)), None);
+}

@@ -1,0 +1,184 @@
+//! The last step of a round: the report about a placement, which the uplink sends to the leader.
+//!
+//! [`Reporter`] gathers the facts: the [`health`] of the objects, the [`findings`] of the round, the trouble of [`pods`], and the
+//! state of the gateway, the data and the host names. [`report::build`] makes the report from them.
+
+pub(super) mod findings;
+mod health;
+mod pods;
+pub(super) mod report;
+
+use hanse_core::{
+    id::{Epoch, WorkloadKey},
+    slice::{AssignedPlacement, PlacementPhase, PlacementReport, Reports, Slice},
+};
+use parking_lot::Mutex;
+use tracing::warn;
+
+use self::{
+    findings::Findings,
+    pods::PodCheck,
+    report::{HostNames, Outcome, Surroundings},
+};
+use super::{
+    ledger::Ledger,
+    objects::{
+        autoscalers::Autoscalers, inventories::Inventories, live::Live, pod_lists::PodLists,
+    },
+    state::Workloads,
+};
+use crate::{cluster::Cluster, replicate::witness::OwnMember as _};
+
+pub(super) struct Reporter<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) ledger: Ledger<'a>,
+    pub(super) live: &'a Live,
+    pub(super) autoscalers: &'a Autoscalers,
+    pub(super) pods: &'a PodLists,
+    pub(super) inventories: &'a Inventories<'a>,
+    pub(super) workloads: &'a Workloads,
+    /// The reports that the uplink has.
+    pub(super) reports: Mutex<Reports>,
+}
+
+impl Reporter<'_> {
+    /// Reports a placement that a round has applied, with an optional `warning`. Returns whether its pods are to be checked again
+    /// although nothing changes.
+    pub(super) async fn applied(
+        &self,
+        key: &WorkloadKey,
+        placement: &AssignedPlacement,
+        findings: &Findings,
+        warning: Option<String>,
+    ) -> bool {
+        let health = self.assess(key, placement);
+        let is_ready = health.phase == PlacementPhase::Ready && findings.is_empty();
+        self.workloads.note_readiness(key, is_ready);
+        let pods = if findings.has_refusals() {
+            PodCheck::default()
+        } else {
+            self.check_pods(key, is_ready).await
+        };
+        let mut warnings = self.old_claims(key);
+        warnings.extend(warning);
+        self.publish(
+            key,
+            health,
+            Outcome::Applied {
+                findings,
+                pod_trouble: pods.trouble,
+                warnings,
+            },
+        );
+        pods.is_due_again
+    }
+
+    /// Reports a refusal, and the notice of a guest.
+    pub(super) fn refused(&self, key: &WorkloadKey, placement: &AssignedPlacement, why: &str) {
+        self.workloads.learn_copy(key, None);
+        let stay = self
+            .inventories
+            .lock()
+            .get(key)
+            .map(|inventory| inventory.stay)
+            .unwrap_or_default();
+        self.publish(
+            key,
+            self.assess(key, placement),
+            Outcome::Refused { why, stay },
+        );
+    }
+
+    pub(super) fn failed(&self, key: &WorkloadKey, placement: &AssignedPlacement, why: &str) {
+        self.publish(key, self.assess(key, placement), Outcome::Failed(why));
+    }
+
+    pub(super) fn stopped(&self, key: &WorkloadKey, placement: &AssignedPlacement) {
+        self.publish(key, self.assess(key, placement), Outcome::Stopped);
+    }
+
+    pub(super) fn removing(&self, key: &WorkloadKey, epoch: Epoch, pending: &str) {
+        self.publish(key, report::of_removal(epoch), Outcome::Removing(pending));
+    }
+
+    /// Builds the report, and sends it if it has changed. A failure is logged once, not with each attempt.
+    fn publish(&self, key: &WorkloadKey, health: PlacementReport, outcome: Outcome<'_>) {
+        let surroundings = Surroundings {
+            unreachable: self.cluster.unreachable.borrow().get(key).cloned(),
+            unwritable: self.workloads.why_unwritable(key, health.epoch),
+            copy: self.workloads.copy_report(key, health.epoch),
+            host_names: self.host_names(key),
+        };
+        let report = report::build(key, health, outcome, surroundings);
+        let mut reports = self.reports.lock();
+        let before = reports.placements.get(key);
+        if before.is_some_and(|before| **before == report) {
+            return;
+        }
+        let is_new = before.is_none_or(|before| before.message != report.message);
+        if is_new
+            && matches!(
+                report.phase,
+                PlacementPhase::Failed | PlacementPhase::Refused
+            )
+        {
+            warn!(workload = %key, message = report.message, "placement failed");
+        }
+        reports.placements.insert(key.clone(), report.into());
+        self.ledger.uplink.report(reports.clone());
+    }
+
+    fn host_names(&self, key: &WorkloadKey) -> Option<HostNames> {
+        let targets = self.workloads.targets(key, self.live)?;
+        let slice = self.ledger.slice()?;
+        let own_key = slice.members.get(&self.cluster.member).map(|row| row.key);
+        let ring = self.ledger.uplink.ring();
+        let signer = ring.known(|public| own_key == Some(*public)).clone();
+        Some(HostNames {
+            targets,
+            federation: slice.federation.id,
+            signer,
+        })
+    }
+
+    /// The warnings about claims that existed when the workload started here.
+    fn old_claims(&self, key: &WorkloadKey) -> Vec<String> {
+        let inventories = self.inventories.lock();
+        let claims = inventories
+            .get(key)
+            .into_iter()
+            .flat_map(|it| it.old_claims.keys());
+        claims.map(|claim| format!("claim '{claim}' is from an earlier stay in this cluster and lacks data written elsewhere since")).collect()
+    }
+
+    /// The phase of a placement; `None` until its newest decision is reported.
+    pub(super) fn current_phase(&self, key: &WorkloadKey) -> Option<PlacementPhase> {
+        let placement = self.ledger.slice()?.placements.get(key)?.clone();
+        let report = self.reports.lock().placements.get(key)?.clone();
+        report
+            .is_about(placement.epoch, placement.generation)
+            .then_some(report.phase)
+    }
+
+    /// Drops the report and the state of each of `keys` that has neither a placement nor a removal here.
+    pub(super) fn forget_departed<'k>(
+        &self,
+        slice: &Slice,
+        keys: impl Iterator<Item = &'k WorkloadKey>,
+    ) {
+        let is_here = |key: &WorkloadKey| {
+            slice.placements.contains_key(key) || slice.removals.contains_key(key)
+        };
+        let mut reports = self.reports.lock();
+        let before = reports.placements.len();
+        for key in keys.filter(|key| !is_here(key)) {
+            reports.placements.remove(key);
+            self.workloads.forget(key);
+        }
+        if reports.placements.len() != before {
+            self.live
+                .forget_gone(|key| slice.placements.contains_key(key));
+            self.ledger.uplink.report(reports.clone());
+        }
+    }
+}

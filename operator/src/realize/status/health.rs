@@ -1,0 +1,66 @@
+//! Judges the health of a placement's objects, as the watches have them.
+
+use std::collections::BTreeSet;
+
+use hanse_core::{
+    health::{self, Observed, bounded},
+    id::WorkloadKey,
+    slice::{AssignedPlacement, PlacementPhase, PlacementReport},
+    workload::ScalePath,
+};
+
+use super::Reporter;
+
+impl Reporter<'_> {
+    /// The report about the objects of a placement.
+    pub(super) fn assess(
+        &self,
+        key: &WorkloadKey,
+        placement: &AssignedPlacement,
+    ) -> PlacementReport {
+        let ids = self.inventories.marked(key).into_iter();
+        let mut live: Vec<_> = ids
+            .filter(|(id, _)| !placement.completed.contains_key(&id.manifest()))
+            .map(|(id, scale)| {
+                let live = self.live.get(&id);
+                let manager = live
+                    .as_ref()
+                    .and_then(|it| self.autoscalers.manager_of(&id, it, &scale))
+                    .map(str::to_owned);
+                (id.manifest(), scale, live, manager)
+            })
+            .collect();
+        // What has failed in another member was never applied here.
+        let known: BTreeSet<_> = live.iter().map(|(id, ..)| id.clone()).collect();
+        let failed = placement.failed.keys();
+        let failed = failed.filter(|id| placement.share.runs_task(id) && !known.contains(*id));
+        live.extend(failed.map(|id| (id.clone(), ScalePath::default(), None, None)));
+        let objects: Vec<_> = live
+            .iter()
+            .map(|(id, scale, object, manager)| Observed {
+                id: id.clone(),
+                object: object.as_ref(),
+                failed: placement.failed.get(id).map(|it| it.message.as_str()),
+                scale: scale.clone(),
+                scaled_by: manager.as_deref(),
+            })
+            .collect();
+        let (epoch, generation) = (placement.epoch, placement.generation);
+        let mut report = health::report(
+            epoch,
+            generation,
+            &placement.share,
+            &objects,
+            &self.workloads.rules(key),
+        );
+        let left = self
+            .workloads
+            .with(key, |state| Some(state.record.as_ref()?.left.clone()));
+        if let (PlacementPhase::Ready, Some(left)) = (report.phase, left)
+            && !left.is_empty()
+        {
+            report.message = bounded(&left.join("; "));
+        }
+        report
+    }
+}

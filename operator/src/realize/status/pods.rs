@@ -1,0 +1,86 @@
+//! Why the pods of a workload do not start. A controller only says how many are ready.
+
+use std::time::Duration;
+
+use hanse_core::{
+    health::{Health, is_starting_job, labels_of_pods},
+    id::WorkloadKey,
+};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::{Reporter, findings::ASK_AFTER};
+
+/// The most objects of a workload whose pods are asked in one round.
+const OBJECTS: usize = 3;
+
+/// The result of a look at the pods of a workload.
+#[derive(Default)]
+pub(super) struct PodCheck {
+    /// Why a pod does not start.
+    pub(super) trouble: Option<String>,
+    /// Whether another round is needed although no watched object changes.
+    pub(super) is_due_again: bool,
+}
+
+impl Reporter<'_> {
+    /// Reads the pods of a workload that is not ready for longer than [`ASK_AFTER`].
+    pub(super) async fn check_pods(&self, key: &WorkloadKey, is_ready: bool) -> PodCheck {
+        let unready = if is_ready {
+            Vec::new()
+        } else {
+            self.unready(key)
+        };
+        if unready.is_empty() {
+            self.workloads.with(key, |state| state.unready_since.take());
+            return PodCheck::default();
+        }
+        let now = Instant::now();
+        let since = self
+            .workloads
+            .update(key, |state| *state.unready_since.get_or_insert(now));
+        let trouble = if now.duration_since(since) >= ASK_AFTER {
+            self.trouble_of(&unready).await
+        } else {
+            None
+        };
+        PodCheck {
+            trouble,
+            is_due_again: true,
+        }
+    }
+
+    /// The extra wait before pods are checked again, which bounds these rounds to 25 a second.
+    pub(crate) fn crowding(&self) -> Duration {
+        let unready = self.workloads.count(|state| state.unready_since.is_some());
+        Duration::from_millis(40 * unready as u64)
+    }
+
+    /// The objects of a workload whose pods are not ready.
+    fn unready(&self, key: &WorkloadKey) -> Vec<Value> {
+        let rules = self.workloads.rules(key);
+        let ids = self.inventories.marked(key).into_iter();
+        let objects = ids.filter_map(|(id, _)| self.live.get(&id));
+        objects
+            .filter(|it| {
+                labels_of_pods(it).is_some()
+                    && (is_starting_job(it) || rules.assess(it) != Health::Ready)
+            })
+            .take(OBJECTS)
+            .collect()
+    }
+
+    /// The first reason that the pods of these objects give.
+    async fn trouble_of(&self, objects: &[Value]) -> Option<String> {
+        let pods = self
+            .pods
+            .of(
+                &self.cluster.client,
+                objects.first()?["metadata"]["namespace"].as_str()?,
+            )
+            .await?;
+        objects
+            .iter()
+            .find_map(|it| pods.trouble(&labels_of_pods(it)?, it["metadata"]["uid"].as_str()?))
+    }
+}

@@ -1,0 +1,277 @@
+//! Builds the report about a placement. Pure.
+
+use std::collections::BTreeMap;
+
+use hanse_core::{
+    data::CopyReport,
+    grant::{Notice, Stay},
+    health::bounded,
+    id::{Epoch, FederationId, Generation, PrivateKey, WorkloadKey},
+    slice::{PlacementPhase, PlacementReport},
+    traffic::{Endpoint, SignedEndpoints},
+};
+use k8s_openapi::jiff::Timestamp;
+
+use super::findings::Findings;
+use crate::realize::state::exposure::TargetStatus;
+
+/// How a round ended.
+pub(super) enum Outcome<'a> {
+    Applied {
+        findings: &'a Findings,
+        /// Why a pod does not start.
+        pod_trouble: Option<String>,
+        warnings: Vec<String>,
+    },
+    Refused {
+        why: &'a str,
+        stay: Stay,
+    },
+    Failed(&'a str),
+    /// This member's lease is over.
+    Stopped,
+    /// The text names the cause of the removal's wait.
+    Removing(&'a str),
+}
+
+/// The facts beside the objects that decide whether the application can work.
+#[derive(Default)]
+pub(super) struct Surroundings {
+    /// Why the gateway does not reach the workload's Services.
+    pub(super) unreachable: Option<String>,
+    /// Why the primary takes no writes.
+    pub(super) unwritable: Option<String>,
+    pub(super) copy: Option<Box<CopyReport>>,
+    pub(super) host_names: Option<HostNames>,
+}
+
+/// The targets of a workload by host name, and the key that signs their addresses.
+pub(super) struct HostNames {
+    pub(super) targets: BTreeMap<String, TargetStatus>,
+    pub(super) federation: FederationId,
+    pub(super) signer: PrivateKey,
+}
+
+/// The report about a workload. `health` is the report about its objects alone.
+pub(super) fn build(
+    key: &WorkloadKey,
+    health: PlacementReport,
+    outcome: Outcome<'_>,
+    surroundings: Surroundings,
+) -> PlacementReport {
+    let mut report = health;
+    add_outcome(&mut report, outcome);
+    if let Some(cause) = &surroundings.unreachable
+        && report.phase == PlacementPhase::Ready
+        && report.ready > 0
+    {
+        report.phase = PlacementPhase::Applied;
+        report.ready = 0;
+        report.message = bounded(cause);
+    }
+    if let Some(cause) = &surroundings.unwritable
+        && matches!(
+            report.phase,
+            PlacementPhase::Ready | PlacementPhase::Applied
+        )
+    {
+        report.phase = PlacementPhase::Applied;
+        report.ready = 0;
+        report.message = bounded(format!("{cause}; {}", report.message).trim_end_matches("; "));
+    }
+    if let Some(host_names) = surroundings.host_names {
+        add_endpoints(&mut report, key, host_names);
+    }
+    report.copy = surroundings.copy;
+    report
+}
+
+/// The `health` of a workload that is being removed. Its pods may still run, and none counts as ready.
+pub(super) fn of_removal(epoch: Epoch) -> PlacementReport {
+    PlacementReport {
+        epoch,
+        generation: Generation(0),
+        phase: PlacementPhase::Removing,
+        ready: 0,
+        runs: true,
+        endpoints: None,
+        copy: None,
+        rolls_out: false,
+        desired: None,
+        scaled_by: None,
+        message: String::new(),
+    }
+}
+
+fn add_outcome(report: &mut PlacementReport, outcome: Outcome<'_>) {
+    match outcome {
+        Outcome::Applied {
+            findings,
+            pod_trouble,
+            warnings,
+        } => {
+            findings.explain(report);
+            if let Some(trouble) = pod_trouble {
+                report.message = bounded(&format!("{}; {trouble}", report.message));
+            }
+            for warning in warnings.iter().chain(&findings.lingering) {
+                report.message =
+                    bounded(format!("{}; {warning}", report.message).trim_start_matches("; "));
+            }
+        }
+        Outcome::Refused { why, stay } => {
+            report.phase = PlacementPhase::Refused;
+            if stay.ended {
+                // A placement without objects would count as ready.
+                report.ready = 0;
+            }
+            report.message = match notice_message(stay) {
+                Some(notice) => bounded(&format!("{notice}; {why}")),
+                None => bounded(why),
+            };
+        }
+        Outcome::Failed(why) => {
+            report.phase = PlacementPhase::Failed;
+            report.message = bounded(why);
+        }
+        Outcome::Stopped => {
+            report.phase = PlacementPhase::Stopped;
+            "stopped: this member's lease ended".clone_into(&mut report.message);
+        }
+        Outcome::Removing(pending) => report.message = bounded(pending),
+    }
+}
+
+/// Adds the signed addresses. A host without them is not ready, so that a drain waits for its load balancer.
+fn add_endpoints(report: &mut PlacementReport, key: &WorkloadKey, host_names: HostNames) {
+    let HostNames {
+        targets,
+        federation,
+        signer,
+    } = host_names;
+    let mut by_name = BTreeMap::new();
+    for (host, TargetStatus { addresses, ready }) in targets {
+        if report.phase == PlacementPhase::Ready && addresses.is_empty() {
+            report.phase = PlacementPhase::Applied;
+            report.message =
+                format!("the target of '{host}' has no address from its load balancer yet");
+        }
+        let ready = ready.unwrap_or(report.ready);
+        by_name.insert(host, Endpoint { addresses, ready });
+    }
+    report.endpoints = Some(SignedEndpoints::sign(&federation, key, by_name, &signer).into());
+}
+
+/// The notice of a workload, as its status states it.
+pub(crate) fn notice_message(stay: Stay) -> Option<String> {
+    let Notice { ends_at, revoked } = stay.notice?;
+    let cause = if revoked {
+        "left the federation"
+    } else {
+        "withdrew its grant"
+    };
+    let verb = if stay.ended { "ended" } else { "ends" };
+    let time = Timestamp::from_second(ends_at).ok()?;
+    Some(format!(
+        "the host {cause} and {verb} the workload at {time}; its claims stay"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The report about two ready replicas, whose host name has these addresses.
+    fn report(addresses: &[&str], surroundings: Surroundings) -> PlacementReport {
+        let health = PlacementReport {
+            phase: PlacementPhase::Ready,
+            ready: 2,
+            ..of_removal(Epoch(1))
+        };
+        let addresses = addresses
+            .iter()
+            .map(|address| address.parse().unwrap())
+            .collect();
+        let host_names = Some(HostNames {
+            targets: [(
+                "shop.example".to_owned(),
+                TargetStatus {
+                    addresses,
+                    ready: None,
+                },
+            )]
+            .into(),
+            federation: FederationId([1; 16]),
+            signer: PrivateKey::from_seed(&[2; 32]),
+        });
+        let outcome = Outcome::Applied {
+            findings: &Findings::default(),
+            pod_trouble: None,
+            warnings: Vec::new(),
+        };
+        build(
+            &"acme/shop/web".parse().unwrap(),
+            health,
+            outcome,
+            Surroundings {
+                host_names,
+                ..surroundings
+            },
+        )
+    }
+
+    #[test]
+    fn ready_objects_are_not_ready_without_gateway_writes_or_address() {
+        let unreachable = || Surroundings {
+            unreachable: Some("no path".to_owned()),
+            ..Surroundings::default()
+        };
+        let unwritable = |others| Surroundings {
+            unwritable: Some("read-only".to_owned()),
+            ..others
+        };
+        let no_address = "the target of 'shop.example' has no address from its load balancer yet";
+        let address = ["192.0.2.1"];
+        for (report, phase, ready, message) in [
+            (
+                report(&address, Surroundings::default()),
+                PlacementPhase::Ready,
+                2,
+                "",
+            ),
+            (
+                report(&[], Surroundings::default()),
+                PlacementPhase::Applied,
+                2,
+                no_address,
+            ),
+            (
+                report(&[], unreachable()),
+                PlacementPhase::Applied,
+                0,
+                "no path",
+            ),
+            (
+                report(&address, unwritable(Surroundings::default())),
+                PlacementPhase::Applied,
+                0,
+                "read-only",
+            ),
+            (
+                report(&address, unwritable(unreachable())),
+                PlacementPhase::Applied,
+                0,
+                "read-only; no path",
+            ),
+        ] {
+            assert_eq!(
+                (report.phase, report.ready, &*report.message),
+                (phase, ready, message)
+            );
+            assert_eq!(
+                report.endpoints.unwrap().by_name["shop.example"].ready,
+                ready
+            );
+        }
+    }
+}
