@@ -1,10 +1,10 @@
-//! The fourth step: apply the built objects, wave by wave, then remove those of an earlier specification.
+//! Applies the built objects, wave by wave, then removes the objects of an earlier specification.
 //!
 //! ```text
-//!  counts of what exists ─► inventory, namespace ─► wave 0 ─► … ─► wave 100 ─► what is left behind, in reverse
+//!  counts of existing objects ─► inventory, namespace ─► wave 0 ─► … ─► wave 100 ─► leftovers, in reverse
 //! ```
 //!
-//! - What runs is scaled or stopped first, whatever else is wrong.
+//! - Running objects are scaled or stopped first, whatever else is wrong.
 //! - The inventory names at any moment at least every object that may exist: it is written before the first object is
 //!   applied, and trimmed after the last is removed.
 //! - An object that cannot be applied holds up later waves at installation. In an edit it holds up only the objects that refer to it.
@@ -217,8 +217,9 @@ impl Round<'_> {
             }
             self.await_stage(current);
             let is_installed = || {
-                objects.iter().any(|it| {
-                    it.stage.wave > LAST_PASSIVE_WAVE && self.host.live.is_of(&it.id, self.key())
+                objects.iter().any(|built| {
+                    built.stage.wave > LAST_PASSIVE_WAVE
+                        && self.host.live.is_of(&built.id, self.key())
                 })
             };
             if self.findings.waiting.is_some()
@@ -256,7 +257,7 @@ impl Round<'_> {
         self.verified.stops_with_lease() && !self.host.ledger.holds_lease()
     }
 
-    /// Removes what cannot be stopped otherwise, also if it existed before: nothing of the workload may run here.
+    /// Removes the objects that cannot be stopped otherwise, adopted objects too: nothing of the workload may run here.
     async fn remove_stopped(&mut self, absent: &BTreeSet<ObjectId>) {
         let mut found = self.inventory.objects.clone();
         found.retain(|_, entry| !entry.made);
@@ -399,7 +400,7 @@ impl Round<'_> {
     fn is_contested(&mut self, id: &ObjectId) -> bool {
         let live = self.host.live.get(id);
         let by = live.as_ref().and_then(contest::changed_by);
-        // What Hanse stopped itself starts again at once.
+        // An object that Hanse stopped itself starts again at once.
         if by == Some(names::FIELD_MANAGER) {
             return false;
         }
@@ -435,7 +436,8 @@ impl Round<'_> {
         );
         let answer = match self.send(id, version, object, Write::Apply(&careful)).await {
             Err(CallError::Owned { managers, message })
-                if managers.iter().all(|it| is_drift(it)) || injected::is_merged(id, &message) =>
+                if managers.iter().all(|manager| is_drift(manager))
+                    || injected::is_merged(id, &message) =>
             {
                 self.send(id, version, object, Write::Apply(&forced)).await
             }

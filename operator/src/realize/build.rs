@@ -48,7 +48,7 @@ pub(super) struct BuiltObject {
     pub(super) task: Option<Digest>,
     /// Whether later waves wait until it is ready.
     pub(super) awaited: bool,
-    /// What becomes of it if it cannot be changed.
+    /// The policy for an edit of an immutable field.
     pub(super) on_immutable: OnImmutable,
     /// Whether another workload brings it, so that it only has to exist.
     pub(super) shared: bool,
@@ -113,7 +113,7 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
         verified
             .added()
             .iter()
-            .map(|it| added_object(&verified, it)),
+            .map(|manifest| added_object(&verified, manifest)),
     );
     // The applier can bind only a Role that exists.
     objects.sort_by_key(|built| {
@@ -131,7 +131,7 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
     }
 }
 
-/// How the task of this manifest has ended, if the ledger knows that it has. Each host may say so, and only of what can end.
+/// How the task of this manifest has ended, if the ledger knows that it has. Any host may report an end, but only of a task.
 fn end(placement: &AssignedPlacement, written: &Manifest) -> Option<End> {
     if !written.can_complete() {
         return None;
@@ -142,7 +142,7 @@ fn end(placement: &AssignedPlacement, written: &Manifest) -> Option<End> {
         return Some(End::Completed);
     }
     let failure = placement.failed.get(&id);
-    let failure = failure.filter(|it| is_of(&it.manifest))?;
+    let failure = failure.filter(|failure| is_of(&failure.manifest))?;
     let message = failure.message.clone();
     Some(End::Failed { message })
 }
@@ -213,11 +213,11 @@ fn built_object(
         on_immutable: verified.spec().on_immutable_of(manifest),
         shared: false,
         autoscaled: count.is_some()
-            && verified.spec().manifests.iter().any(|it| {
+            && verified.spec().manifests.iter().any(|scaler| {
                 verified
                     .spec()
-                    .scale_target(it)
-                    .is_some_and(|it| it == manifest.id())
+                    .scale_target(scaler)
+                    .is_some_and(|target| target == manifest.id())
             }),
         count,
         stop: stop.filter(|stop| verified.stops_with_lease() && *stop != Stop::Nothing),
@@ -273,7 +273,7 @@ fn set_count(
     })
 }
 
-/// Takes out what only the host's controllers write: if Hanse set it back, they would write it again, without end.
+/// Takes out the fields that only the host's controllers write. If Hanse reverted them, the controllers would write them again, without end.
 fn leave_to_controllers(object: &mut Value) {
     if let Some(fields) = object.as_object_mut() {
         fields.remove("status");
@@ -288,11 +288,14 @@ fn leave_to_controllers(object: &mut Value) {
     }
 }
 
-/// What an autoscaler or a budget of disruptions says of the replicas that run here.
+/// Scales the numbers of an autoscaler or a `PodDisruptionBudget` to the replicas that run here.
 fn set_part(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) {
     let (spec, share) = (verified.spec(), verified.share());
     let autoscalers = spec.autoscalers();
-    if let Some(autoscaler) = autoscalers.iter().find(|it| it.id == manifest.id()) {
+    if let Some(autoscaler) = autoscalers
+        .iter()
+        .find(|autoscaler| autoscaler.id == manifest.id())
+    {
         set_limits(object, share, autoscaler);
     }
     if let Some((field, pods)) = spec.disruptions_here(manifest, share) {
@@ -312,9 +315,10 @@ fn set_limits(object: &mut Value, share: &Share, autoscaler: &Autoscaler) {
     let Some([min, max]) = autoscaler.id.group_kind.limit_fields() else {
         return;
     };
-    let scales_to_zero = spec
-        .get(min)
-        .map_or_else(|| autoscaler.id.group_kind.is_keda_scaler(), |it| *it == 0);
+    let scales_to_zero = spec.get(min).map_or_else(
+        || autoscaler.id.group_kind.is_keda_scaler(),
+        |replicas| *replicas == 0,
+    );
     if least > 1 || !scales_to_zero {
         spec.insert(min.into(), json!(least));
     }
@@ -335,7 +339,7 @@ fn pause_keda(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) 
         .spec()
         .scale_target(manifest)
         .map(ScaleTarget::Object);
-    let has_none = |share: &Share| target.as_ref().is_some_and(|it| share.of(it) == 0);
+    let has_none = |share: &Share| target.as_ref().is_some_and(|target| share.of(target) == 0);
     // A manifest may say `replicas: 0` to leave the start to KEDA.
     let is_elsewhere = has_none(verified.share()) && !has_none(&verified.spec().counts());
     let is_scaled_to_zero =
@@ -349,10 +353,10 @@ fn pause_keda(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) 
     }
 }
 
-/// Gives an object without labels those of its pods. The API server does so for these kinds, but not where Hanse's own label is.
+/// Gives an object without labels the labels of its pods. The API server does so for these kinds, but not where Hanse's own label is.
 fn default_labels(object: &mut Value) {
     let template = object.pointer("/spec/template/metadata/labels");
-    if let Some(labels) = template.filter(|it| it.is_object()).cloned() {
+    if let Some(labels) = template.filter(|labels| labels.is_object()).cloned() {
         let metadata = entry(object, "metadata");
         let own = metadata.entry("labels").or_insert(Value::Null);
         if own.as_object().is_none_or(Map::is_empty) {
@@ -379,7 +383,7 @@ fn mark(object: &mut Value, namespace: &str, marks: &Marks) {
 fn encode_string_data(object: &mut Value) {
     let Some(Value::Object(plain)) = object
         .as_object_mut()
-        .and_then(|it| it.remove("stringData"))
+        .and_then(|fields| fields.remove("stringData"))
     else {
         return;
     };
@@ -558,7 +562,7 @@ mod tests {
         case.grants[0].kinds = case.spec.kinds();
         let built = |case: &Case| {
             let built = built_for(case);
-            let ids = built.objects.iter().map(|it| it.id.to_string());
+            let ids = built.objects.iter().map(|built| built.id.to_string());
             let elsewhere = built.elsewhere.iter();
             let elsewhere = elsewhere.map(|(stage, id)| format!("{} {id}", stage.wave));
             (
@@ -646,7 +650,11 @@ mod tests {
             ..case
         };
         let built = built_for(&case);
-        let order: Vec<_> = built.objects.iter().map(|it| it.id.to_string()).collect();
+        let order: Vec<_> = built
+            .objects
+            .iter()
+            .map(|built| built.id.to_string())
+            .collect();
         assert_eq!(
             order,
             [

@@ -42,8 +42,8 @@ impl Bundles<'_> {
         self.inventories
             .lock()
             .get(key)
-            .and_then(|it| it.bundle.as_ref())
-            .is_some_and(|it| it.revision == revision)
+            .and_then(|inventory| inventory.bundle.as_ref())
+            .is_some_and(|bundle| bundle.revision == revision)
     }
 
     pub(super) fn is_ready_at(&self, key: &WorkloadKey, revision: &str) -> bool {
@@ -53,11 +53,13 @@ impl Bundles<'_> {
 
     fn listed_companions(&self, main: &WorkloadKey) -> Vec<WorkloadKey> {
         let inventories = self.inventories.lock();
-        let bundle = inventories.get(main).and_then(|it| it.bundle.as_ref());
+        let bundle = inventories
+            .get(main)
+            .and_then(|inventory| inventory.bundle.as_ref());
         bundle
             .iter()
-            .flat_map(|it| &it.companions)
-            .map(|it| it.workload.key(main))
+            .flat_map(|bundle| &bundle.companions)
+            .map(|companion| companion.workload.key(main))
             .collect()
     }
 
@@ -71,10 +73,12 @@ impl Bundles<'_> {
         let mut awaited = bundle
             .companions
             .iter()
-            .filter(|it| it.awaited)
-            .map(|it| it.workload.key(main));
-        awaited.find(|it| {
-            it != key && it.namespace == key.namespace && !self.has_revision(it, &bundle.revision)
+            .filter(|companion| companion.awaited)
+            .map(|companion| companion.workload.key(main));
+        awaited.find(|companion| {
+            companion != key
+                && companion.namespace == key.namespace
+                && !self.has_revision(companion, &bundle.revision)
         })
     }
 
@@ -95,7 +99,8 @@ impl Bundles<'_> {
                 Some(_) | None => Some(main),
             };
         }
-        let last_wave = |inventory: &Inventory| inventory.objects.values().map(|it| it.wave).max();
+        let last_wave =
+            |inventory: &Inventory| inventory.objects.values().map(|entry| entry.wave).max();
         let inventories = self.inventories.lock();
         let mut leaving = inventories
             .iter()
@@ -104,7 +109,7 @@ impl Bundles<'_> {
             theirs
                 .bundle
                 .as_ref()
-                .is_some_and(|it| it.main_key(other) == main)
+                .is_some_and(|bundle| bundle.main_key(other) == main)
                 && last_wave(theirs) > last_wave(inventory)
         })?;
         Some(later.clone())

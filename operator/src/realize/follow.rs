@@ -51,7 +51,7 @@ impl Triggers<'_> {
                 self.ledger
                     .slice()
                     .iter()
-                    .flat_map(|it| it.placements.keys().cloned()),
+                    .flat_map(|slice| slice.placements.keys().cloned()),
             );
             agenda.mark_all(
                 keys.into_iter()
@@ -60,7 +60,7 @@ impl Triggers<'_> {
             let is_open = tokio::select! {
                 biased;
                 changed = hosting.changed() => changed.is_ok(),
-                changed = standing.wait_for(|it| it.revoked != revoked) => changed.is_ok(),
+                changed = standing.wait_for(|standing| standing.revoked != revoked) => changed.is_ok(),
             };
             if !is_open {
                 return;
@@ -77,17 +77,20 @@ impl Triggers<'_> {
             let Some(slice) = slices.borrow_and_update().clone() else {
                 continue;
             };
-            // The ledger forgets no member, so that more of them are new ones.
+            // The ledger forgets no member, so a longer list has new members.
             let before = last.as_ref().map_or(0, |last| last.members.len());
             if slice.members.len() > before {
                 self.authors.meet(&slice);
             }
             // Workloads whose row is gone are marked too: their round drops their report and deletes nothing.
             if let Some(last) = &last {
-                // Missing replicas come before surplus ones. The successor of a `Single` waits for its removal.
+                // Missing replicas come before surplus replicas. The successor of a `Single` waits for its removal.
                 let is_awaited = |key: &&WorkloadKey| {
                     slice.placements.contains_key(*key)
-                        || slice.removals.get(*key).is_some_and(|it| it.stops)
+                        || slice
+                            .removals
+                            .get(*key)
+                            .is_some_and(|removal| removal.stops)
                 };
                 agenda.mark_all(slice.changed_here(last).cloned());
                 agenda.mark_first(slice.changed_here(last).filter(is_awaited).cloned());
@@ -133,7 +136,7 @@ impl Triggers<'_> {
         }
     }
 
-    /// Marks what must not run without this member's lease before all others when that ends, and when it is held again.
+    /// Gives the workloads that stop with this member's lease an urgent round when the lease ends, and when it is held again.
     pub(super) async fn follow_lease(&self, agenda: &Agenda<WorkloadKey>) {
         let mut standing = self.ledger.uplink.standing();
         let mut held = false;
@@ -143,7 +146,9 @@ impl Triggers<'_> {
             if now_held != held {
                 held = now_held;
                 let inventories = self.inventories.lock();
-                let singles = inventories.iter().filter(|(_, it)| it.stops_with_lease());
+                let singles = inventories
+                    .iter()
+                    .filter(|(_, inventory)| inventory.stops_with_lease());
                 singles.for_each(|(key, _)| agenda.mark_urgent(key.clone()));
             }
             let over = async {

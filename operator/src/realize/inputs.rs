@@ -98,7 +98,7 @@ impl Inputs<'_> {
             .inventories
             .lock()
             .get(key)
-            .map(|it| it.epoch_in(&slice.federation.id));
+            .map(|inventory| inventory.epoch_in(&slice.federation.id));
         if applied <= Some(epoch) || !self.ledger.uplink.is_strict() {
             return true;
         }
@@ -127,7 +127,7 @@ fn sealed_in(proof: &SignedCommand) -> Option<Box<Sealed>> {
         .ok()?
     {
         Command::PutWorkload { spec, .. } | Command::Try { spec, .. } => {
-            spec.sealed.filter(|it| **it != Sealed::WITHHELD)
+            spec.sealed.filter(|sealed| **sealed != Sealed::WITHHELD)
         }
         _ => None,
     }

@@ -75,10 +75,10 @@ impl Inspector<'_> {
         }
         *busy.lock().entry(owner.clone()).or_default() += 1;
         let sealed = self.sealed_response(&request).await;
-        let bytes = sealed
-            .as_ref()
-            .map_or(0, |it| u32::try_from(it.len()).unwrap_or(u32::MAX));
-        let reply = sealed.map(|it| signed.answer(it, &self.ledger.uplink.key()));
+        let bytes = sealed.as_ref().map_or(0, |response| {
+            u32::try_from(response.len()).unwrap_or(u32::MAX)
+        });
+        let reply = sealed.map(|response| signed.answer(response, &self.ledger.uplink.key()));
         self.ledger.uplink.inspected(&asked, reply).await;
         sleep(LEAST_TURN.max(Duration::from_secs(1) * bytes / BYTES_PER_SECOND)).await;
         *busy.lock().entry(owner.clone()).or_default() -= 1;
@@ -90,10 +90,9 @@ impl Inspector<'_> {
         let slice = self.ledger.slice().ok_or_else(starting)?;
         let request = signed.verify(&slice.federation.id)?;
         let workload = &request.workload;
-        let is_current = slice
-            .members
-            .values()
-            .any(|it| it.key == signed.key && it.owner == workload.owner && !it.lease.is_revoked());
+        let is_current = slice.members.values().any(|member| {
+            member.key == signed.key && member.owner == workload.owner && !member.lease.is_revoked()
+        });
         if request.host != self.cluster.member || !is_current {
             return Err(Denial::Refused(
                 "the request is for another host, or from another owner".into(),

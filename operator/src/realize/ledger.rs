@@ -61,7 +61,10 @@ impl Ledger<'_> {
             if ids.iter().any(|id| placement.proof.body.contains(&id.name))
                 && let Ok(Command::PutWorkload { spec, .. }) = placement.proof.read()
             {
-                let manifests = spec.manifests.iter().filter(|it| wanted.contains(&it.id()));
+                let manifests = spec
+                    .manifests
+                    .iter()
+                    .filter(|manifest| wanted.contains(&manifest.id()));
                 heirs.extend(manifests.map(|manifest| (manifest.id(), other.clone())));
             }
         }

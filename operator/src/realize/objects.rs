@@ -54,7 +54,7 @@ pub(crate) struct Kind {
     pub(crate) namespaced: bool,
 }
 
-/// What [`names::ADOPTED_ANNOTATION`] says of an object that was taken over, and then given to another workload.
+/// The value of [`names::ADOPTED_ANNOTATION`] on an object that was adopted, and then given to another workload.
 pub(crate) const HANDED_OVER: &str = "handed-over";
 
 /// The field of a `StatefulSet` by which Kubernetes deletes its claims.
@@ -131,7 +131,7 @@ async fn recommended(client: &Client, of: &GroupKind) -> Result<Option<Kind>, Ca
         Err(CallError::NotFound { .. }) => return Ok(None),
         Err(error) => return Err(error),
     };
-    // Not only what the version has that the group recommends.
+    // The group's preferred version may lack the kind.
     let mut resources = group.resources_by_stability().into_iter();
     let found = resources.find(|(resource, _)| resource.kind == of.kind);
     Ok(found.map(|(resource, capabilities)| Kind {
@@ -140,7 +140,7 @@ async fn recommended(client: &Client, of: &GroupKind) -> Result<Option<Kind>, Ca
     }))
 }
 
-/// The kind in this version or, if that is no longer served, in the one that its group recommends; `NotFound` if it is not served at all.
+/// The kind in this version or, if that is no longer served, in its group's preferred version; `NotFound` if it is not served at all.
 pub(crate) async fn served_in_any_version(
     client: &Client,
     of: &GroupKind,
@@ -184,7 +184,7 @@ impl Objects {
         Ok(found)
     }
 
-    /// The kind in this version or, if that is no longer served, in the one that its group recommends. `None` if it is
+    /// The kind in this version or, if that is no longer served, in its group's preferred version. `None` if the kind is
     /// not served at all.
     pub(crate) async fn any_version(
         &self,
@@ -197,7 +197,7 @@ impl Objects {
         }
     }
 
-    /// Forgets what is known of the kinds of this group: a CRD changed.
+    /// Forgets the discovered kinds of this group, because a CRD changed.
     pub(crate) fn forget_group(&self, group: &str) {
         self.kinds.lock().retain(|(of, _), _| of.group != group);
     }
@@ -309,7 +309,7 @@ impl Objects {
         Ok(serde_json::to_value(answer).unwrap_or_default())
     }
 
-    /// Gives an object to another workload, without any change of what it is. `made`: whether it did not exist before the first one.
+    /// Gives an object to another workload, and changes only its marks. `made` is whether Hanse made the object for the first workload.
     pub(crate) async fn hand_over(
         &self,
         id: &ObjectId,
@@ -362,7 +362,7 @@ impl Objects {
         };
         match self.patch(id, version, &Patch::Strategic(patch)).await {
             Err(error) if error.is_transient() => Err(error),
-            // Those of a Pod or a Job cannot change.
+            // The containers of a Pod or a Job cannot change.
             Ok(()) | Err(_) => Ok(()),
         }
     }

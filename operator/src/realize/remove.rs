@@ -73,7 +73,7 @@ impl Remover<'_> {
         };
         if let Some(inventory) = inventory.filter(|_| !is_on(Mutation::SeeRemoval)) {
             let federation = self.ledger.slice().map(|slice| slice.federation.id);
-            let applied = federation.map(|it| inventory.epoch_in(&it));
+            let applied = federation.map(|federation| inventory.epoch_in(&federation));
             if applied.is_none_or(|applied| applied > removal.epoch) {
                 warn!(workload = %key, "ignored a removal that is older than the running placement");
                 return Next::Done;
@@ -148,7 +148,7 @@ impl Remover<'_> {
     fn knows_deletions(&self) -> bool {
         self.ledger
             .slice()
-            .is_some_and(|it| it.federation.level >= Level::DELETIONS)
+            .is_some_and(|slice| slice.federation.level >= Level::DELETIONS)
     }
 
     /// Tells the ledger of the tasks that completed here before a move, so that the next host does not run them again.

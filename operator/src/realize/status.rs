@@ -147,7 +147,7 @@ impl Reporter<'_> {
         let claims = inventories
             .get(key)
             .into_iter()
-            .flat_map(|it| it.old_claims.keys());
+            .flat_map(|inventory| inventory.old_claims.keys());
         claims.map(|claim| format!("claim '{claim}' is from an earlier stay in this cluster and lacks data written elsewhere since")).collect()
     }
 

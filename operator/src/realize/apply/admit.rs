@@ -1,4 +1,4 @@
-//! Which objects a round may apply: what each is in this cluster, whose it is, and that the inventory names it before it is
+//! Decides which objects a round may apply: each object's scope in this cluster and its owner. The inventory names an object before it is
 //! made.
 
 use hanse_core::{
@@ -30,7 +30,7 @@ use crate::{
 };
 
 impl Round<'_> {
-    /// Finds out what each object is here, refuses foreign ones, and writes the inventory and the namespace.
+    /// Finds each object's scope and owner, refuses foreign objects, and writes the inventory and the namespace.
     pub(super) async fn admit(
         &mut self,
         objects: &mut [BuiltObject],
@@ -167,10 +167,10 @@ impl Round<'_> {
     fn replaces_stand_in(&self, found: &DynamicObject) -> bool {
         let owner = found.labels().get(names::OWNER_LABEL);
         names::is_stand_in(&found.metadata)
-            && owner.is_some_and(|it| it == self.key().owner.as_str())
+            && owner.is_some_and(|owner| owner == self.key().owner.as_str())
     }
 
-    /// The workload that an object belongs to. One that was taken over, and that its workload has left for good, is nobody's.
+    /// The workload that an object belongs to. An adopted object that its workload has left for good belongs to no workload.
     fn owner_of(&self, found: &DynamicObject) -> Option<WorkloadKey> {
         let owner = workload_of(&found.metadata)?;
         let slice = self.host.ledger.slice();
@@ -185,7 +185,7 @@ impl Round<'_> {
     /// Whether an object that nobody's workload made may be taken over.
     async fn may_adopt(&self, built: &BuiltObject, found: &DynamicObject) -> bool {
         match self.verified.spec().adopt {
-            // What a host has in a namespace is not a guest's to take, whatever the guest writes.
+            // A guest may not adopt the host's objects, whatever the guest writes.
             _ if self.verified.is_guest() || is_standard(&built.id.kind, &built.id.name) => false,
             _ if !self.has_consent(&built.id, found) => false,
             Adopt::Never => false,
@@ -258,13 +258,14 @@ impl Round<'_> {
         // Searching the text is far cheaper than parsing it.
         let mut commands = placements
             .filter(|(other, _)| other.owner == key.owner && other.namespace == key.namespace)
-            .filter(|(_, it)| it.proof.body.contains("Sidecar"))
-            .filter_map(|(_, it)| it.proof.read().ok());
-        let has_fences = |it| matches!(it, Command::PutWorkload { spec, .. } if spec.has_fences());
+            .filter(|(_, placement)| placement.proof.body.contains("Sidecar"))
+            .filter_map(|(_, placement)| placement.proof.read().ok());
+        let has_fences =
+            |command| matches!(command, Command::PutWorkload { spec, .. } if spec.has_fences());
         self.verified.fence().is_some() || commands.any(has_fences)
     }
 
-    /// Writes the inventory. This process knows it before the API server does, so that it can stop what it is about to apply.
+    /// Writes the inventory. This process knows it before the API server does, so that it can stop the objects that it is about to apply.
     pub(super) async fn write_inventory(&self) -> Result<(), (String, CallError)> {
         let known = self.inventory.clone();
         self.host
@@ -289,7 +290,7 @@ impl Round<'_> {
         Err(self.foreign(&built.id, found.as_ref()))
     }
 
-    /// Why an object is not in the inventory: what was `found` is somebody else's.
+    /// Why an object is not in the inventory: the object that was `found` belongs to somebody else.
     pub(super) fn foreign(&self, id: &ObjectId, found: Option<&DynamicObject>) -> CallError {
         let taken = "an object of this name exists already and was not made for this workload";
         let message = match found.map(|found| workload_of(&found.metadata)) {
@@ -354,10 +355,10 @@ fn is_adopted(object: &DynamicObject) -> bool {
 
 fn is_handed_over(object: &DynamicObject) -> bool {
     let adopted = object.annotations().get(names::ADOPTED_ANNOTATION);
-    adopted.is_some_and(|it| it == HANDED_OVER)
+    adopted.is_some_and(|value| value == HANDED_OVER)
 }
 
-/// An object without what the API server sets and without Hanse's marks.
+/// An object without the fields that the API server sets and without Hanse's marks.
 pub(super) fn content(mut object: Value) -> Value {
     take_marks_off(&mut object);
     if let Some(fields) = object.as_object_mut() {

@@ -25,8 +25,10 @@ impl Round<'_> {
             .get_or_insert_with(Instant::now)
             .elapsed()
             > PATIENCE;
-        lagging.retain(|it| {
-            !is_late || self.host.bundles.reporter.current_phase(it) != Some(PlacementPhase::Ready)
+        lagging.retain(|companion| {
+            !is_late
+                || self.host.bundles.reporter.current_phase(companion)
+                    != Some(PlacementPhase::Ready)
         });
         let Some(companion) = lagging.first() else {
             return true;
@@ -53,10 +55,10 @@ impl Round<'_> {
         let awaited = bundle
             .companions
             .iter()
-            .filter(|it| it.awaited)
-            .map(|it| it.workload.key(self.key()));
+            .filter(|companion| companion.awaited)
+            .map(|companion| companion.workload.key(self.key()));
         awaited
-            .filter(|it| !self.host.bundles.is_ready_at(it, &bundle.revision))
+            .filter(|companion| !self.host.bundles.is_ready_at(companion, &bundle.revision))
             .collect()
     }
 

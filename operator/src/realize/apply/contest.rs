@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::realize::objects::id::ObjectId;
 
-/// How many times an object is set back without a wait. A person who tries something out changes it less often than that.
+/// How many times an object is reverted without a wait. A person's experiment changes an object less often than that.
 const AT_ONCE: u32 = 5;
 
 /// The wait after that doubles from a second to this.
@@ -33,7 +33,7 @@ impl Contests {
     pub(super) fn set_back(&self, id: &ObjectId) -> Result<(), Duration> {
         let now = Instant::now();
         let mut contests = self.0.lock();
-        contests.retain(|_, it| now.duration_since(it.last) < FORGOTTEN_AFTER);
+        contests.retain(|_, contest| now.duration_since(contest.last) < FORGOTTEN_AFTER);
         let corrections = match contests.get(id) {
             Some(Contest { corrections, last }) => {
                 let left = wait(*corrections).saturating_sub(now.duration_since(*last));
@@ -55,19 +55,23 @@ impl Contests {
 
 fn wait(corrections: u32) -> Duration {
     let doublings = corrections.checked_sub(AT_ONCE);
-    let seconds = doublings.map_or(0, |it| 1_u64.checked_shl(it).unwrap_or(u64::MAX));
+    let seconds = doublings.map_or(0, |doublings| {
+        1_u64.checked_shl(doublings).unwrap_or(u64::MAX)
+    });
     Duration::from_secs(seconds).min(LONGEST_WAIT)
 }
 
 /// The manager that changed an object last, other than its status.
 pub(super) fn changed_by(object: &Value) -> Option<&str> {
     let managers = object.pointer("/metadata/managedFields")?.as_array()?;
-    let changes = managers.iter().filter(|it| it.get("subresource").is_none());
-    let last = changes.max_by_key(|it| it["time"].as_str().unwrap_or_default());
+    let changes = managers
+        .iter()
+        .filter(|entry| entry.get("subresource").is_none());
+    let last = changes.max_by_key(|entry| entry["time"].as_str().unwrap_or_default());
     last?["manager"].as_str()
 }
 
-/// What is said of an object that waits to be set back.
+/// The message about an object that waits to be reverted.
 pub(super) fn words(id: &ObjectId, changed_by: Option<&str>) -> String {
     let by = changed_by.map_or_else(|| "somebody".to_owned(), |by| format!("'{by}'"));
     format!("{id} is repeatedly changed by {by}, and reverted with backoff")

@@ -20,9 +20,13 @@ impl Round<'_> {
         let exists = |id: &ObjectId| self.inventory.objects.contains_key(id);
         // With `spec.data` replicas start in their wave, after the copy is promoted.
         let has_data = self.verified.spec().data.is_some();
-        let waits =
-            |it: &BuiltObject| has_data && it.count.as_ref().is_some_and(|it| it.replicas > 0);
-        for built in objects.iter().filter(|it| exists(&it.id) && !waits(it)) {
+        let waits = |built: &BuiltObject| {
+            has_data && built.count.as_ref().is_some_and(|count| count.replicas > 0)
+        };
+        for built in objects
+            .iter()
+            .filter(|built| exists(&built.id) && !waits(built))
+        {
             if let Err(error) = self.set_count(built).await {
                 self.findings.refuse(&built.id, &error);
             }

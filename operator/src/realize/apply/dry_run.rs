@@ -26,7 +26,7 @@ use crate::{
     },
 };
 
-/// The most bytes of objects that an answer shows, as JSON. Of what comes after that it says only that it changes.
+/// The most bytes of objects that an answer shows, as JSON. For a further object the answer says only that it changes.
 const MOST_SHOWN: usize = 128 * 1024;
 
 impl Host<'_> {
@@ -66,7 +66,7 @@ impl Host<'_> {
 }
 
 impl Round<'_> {
-    /// What would become of an object that the placement contains; `None` if it stays as it is.
+    /// The effect on an object that the placement contains; `None` if the object stays as it is.
     async fn effect(&mut self, built: &mut BuiltObject) -> Option<Effect> {
         match self.try_one(built).await {
             Ok((before, after)) => changed(before, after),
@@ -121,7 +121,9 @@ impl Round<'_> {
     fn brings_role_of(&self, built: &BuiltObject) -> bool {
         let mut manifests = self.verified.spec().manifests.iter();
         built.id.is(RBAC_GROUP, "RoleBinding")
-            && manifests.any(|it| it.kind == "Role" && built.object["roleRef"]["name"] == it.name)
+            && manifests.any(|manifest| {
+                manifest.kind == "Role" && built.object["roleRef"]["name"] == manifest.name
+            })
     }
 
     /// Whether the workload brings the definition of this object's kind.
@@ -130,7 +132,7 @@ impl Round<'_> {
         manifests.any(|manifest| manifest.defines() == Some(id.group_kind()))
     }
 
-    /// What would become of an object that the placement does not contain any more; `None` if it is gone, or would stay.
+    /// The effect on an object that the placement does not contain any more; `None` if the object is gone, or would stay.
     async fn removal(&self, id: &ObjectId, version: &str) -> Option<Effect> {
         let (objects, key) = (self.host.objects, self.key());
         let found = objects.get(id, version).await.ok()??;
@@ -168,7 +170,7 @@ fn changed(before: Value, after: Value) -> Option<Effect> {
     })
 }
 
-/// `object` with what `written` says: what an API server would make of it anew, as far as it is known.
+/// `object` with the fields of `written`, as an estimate of the object after it is recreated.
 fn overlaid(object: &Value, written: &Value) -> Value {
     match (object, written) {
         (Value::Object(fields), Value::Object(written)) => {
@@ -253,7 +255,10 @@ mod tests {
             tried.objects.insert(name.to_owned(), effect.unwrap());
         }
         shorten(&mut tried);
-        let shown = tried.objects.values().map(|it| it.after.is_object());
+        let shown = tried
+            .objects
+            .values()
+            .map(|effect| effect.after.is_object());
         assert_eq!(shown.collect::<Vec<_>>(), [true, false, true]);
     }
 }

@@ -1,5 +1,5 @@
 //! Edits of immutable fields. API servers and webhooks word them in many ways, so the test is a dry run: the API server refuses the
-//! update, and would accept the object as a new one.
+//! update, and would accept the object as a new object.
 
 use hanse_core::workload::{Departure, Manifest, OnImmutable};
 
@@ -30,7 +30,7 @@ impl Round<'_> {
             Err(other)
                 if ["already allocated", "exceeded quota"]
                     .iter()
-                    .any(|it| other.to_string().contains(it)) =>
+                    .any(|phrase| other.to_string().contains(phrase)) =>
             {
                 says_so
             }
@@ -84,11 +84,17 @@ impl Round<'_> {
         let holds_data = id.group_kind().is_volume()
             || id.is("", "Namespace")
             || id.is("apiextensions.k8s.io", "CustomResourceDefinition")
-            || Manifest::try_from(built.object.clone()).is_ok_and(|it| {
-                it.is_external()
-                    || (it.group_kind().is_custom() && it.retention(Departure::Deleted).is_some())
+            || Manifest::try_from(built.object.clone()).is_ok_and(|manifest| {
+                manifest.is_external()
+                    || (manifest.group_kind().is_custom()
+                        && manifest.retention(Departure::Deleted).is_some())
             });
-        !holds_data && self.inventory.objects.get(id).is_some_and(|it| it.made)
+        !holds_data
+            && self
+                .inventory
+                .objects
+                .get(id)
+                .is_some_and(|entry| entry.made)
     }
 
     /// Deletes an object, but not its claims. When it is gone, the next round makes it again.

@@ -37,8 +37,8 @@ impl Round<'_> {
             .retain(|_, noted| *noted == generation);
         let has_returned = self.has_returned();
         let mut starting = Vec::new();
-        for built in objects.iter().filter(|it| {
-            it.id.is("", CLAIM) || it.object["spec"]["volumeClaimTemplates"].is_array()
+        for built in objects.iter().filter(|built| {
+            built.id.is("", CLAIM) || built.object["spec"]["volumeClaimTemplates"].is_array()
         }) {
             let target = ScaleTarget::Object(built.id.manifest());
             let is_elsewhere = self.verified.placement().prepared
@@ -53,7 +53,7 @@ impl Round<'_> {
                     .inventory
                     .objects
                     .get(&built.id)
-                    .is_some_and(|it| it.made)
+                    .is_some_and(|entry| entry.made)
             {
                 starting.push(built);
             }
@@ -69,13 +69,14 @@ impl Round<'_> {
             return;
         };
         // A claim that was just made has no volume yet, and none of the annotations that binding adds.
-        let bound = claims.into_iter().filter(|it| {
-            it.annotations
+        let bound = claims.into_iter().filter(|claim| {
+            claim
+                .annotations
                 .iter()
                 .any(|all| all.contains_key("pv.kubernetes.io/bind-completed"))
         });
         if let Some(claim) = bound
-            .filter_map(|it| it.name)
+            .filter_map(|claim| claim.name)
             .find(|name| starting.iter().any(|built| uses(built, name)))
         {
             warn!(workload = %self.key(), claim, "reusing a volume from an earlier placement in this cluster");
@@ -92,6 +93,6 @@ fn uses(built: &BuiltObject, claim: &str) -> bool {
     let stem = claim.rsplit_once('-').map_or("", |(stem, _)| stem);
     templates
         .iter()
-        .filter_map(|it| it["metadata"]["name"].as_str())
+        .filter_map(|template| template["metadata"]["name"].as_str())
         .any(|template| stem == format!("{template}-{}", built.id.name))
 }

@@ -41,10 +41,12 @@ impl Round<'_> {
     /// Removes tasks that moved to another host, and hands over the objects that moved to another workload.
     pub(super) async fn prune_early(&mut self, kept: &BTreeSet<ObjectId>) {
         let manifests = &self.verified.spec().manifests;
-        let (mut moved, mut inherited): (BTreeSet<_>, BTreeSet<_>) = self
-            .leftovers(kept)
-            .into_iter()
-            .partition(|id| manifests.iter().any(|it| it.id() == id.manifest()));
+        let (mut moved, mut inherited): (BTreeSet<_>, BTreeSet<_>) =
+            self.leftovers(kept).into_iter().partition(|id| {
+                manifests
+                    .iter()
+                    .any(|manifest| manifest.id() == id.manifest())
+            });
         // A task that has ended stays until the ledger knows that.
         moved.retain(|id| {
             self.host.live.end(id).is_none_or(|(_, ended)| {
@@ -82,14 +84,14 @@ impl Round<'_> {
                 .spec()
                 .manifests
                 .iter()
-                .all(|it| it.id() != id.manifest())
+                .all(|manifest| manifest.id() != id.manifest())
         });
         // A missing object may be the successor of a leftover.
-        let is_missing = |it: &BuiltObject| {
+        let is_missing = |built: &BuiltObject| {
             !is_applied
-                && !self.host.live.is_of(&it.id, self.key())
-                && (it.id.group_kind().pod_pointer().is_some()
-                    || it.id.group_kind().is_pruned_at_once())
+                && !self.host.live.is_of(&built.id, self.key())
+                && (built.id.group_kind().pod_pointer().is_some()
+                    || built.id.group_kind().is_pruned_at_once())
         };
         if leftovers.is_empty() || objects.iter().any(is_missing) {
             return;
@@ -119,14 +121,15 @@ impl Round<'_> {
 
     fn unready_successor(&self, objects: &[BuiltObject]) -> Option<String> {
         let rules = self.host.workloads.rules(self.key());
-        let mut running = objects.iter().filter(|it| {
-            it.task.is_none()
-                && (it.id.group_kind().pod_pointer().is_some() || it.id.group_kind().is_custom())
+        let mut running = objects.iter().filter(|built| {
+            built.task.is_none()
+                && (built.id.group_kind().pod_pointer().is_some()
+                    || built.id.group_kind().is_custom())
         });
-        let unready = running.find(|it| {
+        let unready = running.find(|built| {
             self.host
                 .live
-                .get(&it.id)
+                .get(&built.id)
                 .is_none_or(|live| rules.assess(&live) != Health::Ready)
         })?;
         Some(format!("{} is ready", unready.id))
@@ -142,19 +145,19 @@ impl Round<'_> {
             .spec()
             .manifests
             .iter()
-            .flat_map(|it| references(it.object()))
+            .flat_map(|manifest| references(manifest.object()))
             .collect();
         // Its successor could not start beside it.
         let has_host_ports = live
             .as_ref()
-            .map(|it| it["spec"].to_string())
+            .map(|live| live["spec"].to_string())
             .is_some_and(|spec| {
                 spec.contains(r#""hostPort":"#) || spec.contains(r#""hostNetwork":true"#)
             });
         let shares_claim = live.is_some_and(|live| {
             references(&live.into())
                 .intersection(&used)
-                .any(|it| it.group_kind.is_volume())
+                .any(|reference| reference.group_kind.is_volume())
         });
         let must_stop = runs
             && (self.verified.is_single()

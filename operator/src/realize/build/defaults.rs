@@ -35,7 +35,7 @@ pub(super) fn add_limits(
     let Some(pod) = kind
         .pod_pointer()
         .filter(|_| !quota.is_empty())
-        .and_then(|it| object.pointer_mut(it))
+        .and_then(|pointer| object.pointer_mut(pointer))
         .and_then(Value::as_object_mut)
     else {
         return;
@@ -44,13 +44,13 @@ pub(super) fn add_limits(
         .iter_mut()
         .filter(|(field, _)| ["containers", "initContainers"].contains(&field.as_str()));
     let containers = lists.filter_map(|(_, list)| list.as_array_mut()).flatten();
-    for resources in containers.filter_map(|it| it.get_mut("resources")) {
+    for resources in containers.filter_map(|container| container.get_mut("resources")) {
         for (resource, _, limit) in DEFAULTS {
             let request = resources["requests"][resource].clone();
             let is_unlimited = resources["limits"].is_null()
                 || resources["limits"]
                     .as_object()
-                    .is_some_and(|it| !it.contains_key(resource));
+                    .is_some_and(|limits| !limits.contains_key(resource));
             if is_unlimited
                 && quota.contains_key(&format!("limits.{resource}"))
                 && thousandths(request.to_string().trim_matches('"')) > thousandths(limit)

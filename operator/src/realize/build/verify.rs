@@ -36,12 +36,12 @@ pub(crate) struct Dereferenced<'a> {
     pub(crate) member: &'a MemberName,
     /// Its owner.
     pub(crate) owner: &'a OwnerName,
-    /// The inventory of what was applied here for it before.
+    /// The workload's inventory from earlier rounds.
     pub(crate) inventory: Option<Inventory>,
     /// This cluster's own terms.
     pub(crate) grants: Arc<Vec<Grant>>,
     pub(crate) attributes: Arc<Attributes>,
-    /// What this host makes fences of; `None` if it was not told.
+    /// The image of this host's fence sidecars; `None` if none is configured.
     pub(crate) fence: Option<&'a FenceImage>,
 }
 
@@ -63,7 +63,7 @@ pub(crate) struct Verified<'a> {
     fence: Option<Fence<'a>>,
 }
 
-/// What the pods of a workload get a fence of.
+/// The inputs for the fence sidecar of a workload's pods.
 pub(crate) struct Fence<'a> {
     pub(crate) image: &'a FenceImage,
     /// This member's key, which answers the fences.
@@ -79,17 +79,17 @@ impl<'a> Verified<'a> {
         self.placement
     }
 
-    /// How many replicas of what are to run here: no more than the author asked for, whatever a leader says.
+    /// The replicas that are to run here: no more than the author asked for, whatever a leader says.
     pub(crate) fn share(&self) -> &Share {
         &self.share
     }
 
-    /// What is to run in this member.
+    /// The spec with this member's overrides.
     pub(crate) fn spec(&self) -> &WorkloadSpec {
         self.overridden.as_ref().unwrap_or(&self.written)
     }
 
-    /// Its manifests as they are here, each with the one that it was written as, by which all members know it.
+    /// Each manifest with this member's overrides, beside the manifest as it was written, by which all members know it.
     pub(crate) fn manifests(&self) -> impl Iterator<Item = (&Manifest, &Manifest)> {
         self.spec().manifests.iter().zip(&self.written.manifests)
     }
@@ -109,7 +109,7 @@ impl<'a> Verified<'a> {
         self.guest
     }
 
-    /// What its pods get a fence of, if they have one.
+    /// The fence sidecar of the workload's pods, if they have a fence.
     pub(crate) fn fence(&self) -> Option<&Fence<'a>> {
         self.fence.as_ref()
     }
@@ -145,7 +145,7 @@ impl<'a> Verified<'a> {
         self.inventory.get_or_insert_default().stay = stay;
     }
 
-    /// The inventory of what was applied here for it before, as this decision goes on with it.
+    /// The workload's inventory from earlier rounds, with the epoch and the command of this placement.
     pub(crate) fn take_inventory(&mut self) -> Inventory {
         let mut inventory = self.inventory.take().unwrap_or_default();
         let AssignedPlacement { epoch, proof, .. } = self.placement;
@@ -303,11 +303,11 @@ fn role_of(placement: &AssignedPlacement, is_trial: bool) -> Option<Role> {
     match (placement.role, placement.prepared) {
         (None, false) if is_trial => Some(Role::Primary),
         (None, true) if is_trial => Some(Role::Follower { handover: None }),
-        (role, is_standby) => role.filter(|it| is_standby != (*it == Role::Primary)),
+        (role, is_standby) => role.filter(|role| is_standby != (*role == Role::Primary)),
     }
 }
 
-/// Refuses what is older than what was applied here.
+/// Refuses a placement that is older than the applied placement.
 fn check_is_newest(
     slice: &Slice,
     placement: &AssignedPlacement,

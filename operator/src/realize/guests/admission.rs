@@ -32,7 +32,7 @@ impl Guests<'_> {
         let mut inventories = self.inventories.lock();
         let before = inventories
             .get(verified.key())
-            .map(|it| it.stay)
+            .map(|inventory| inventory.stay)
             .filter(|stay| !stay.ended);
         // The last slice of a revoked member still has its placements.
         if is_revoked && before.is_none() {
@@ -78,7 +78,13 @@ fn check<'a>(
     spec.manifests
         .iter()
         .try_for_each(|manifest| rules.check_fields(manifest))?;
-    let admitted = inventories.iter().filter(|(_, it)| !it.stay.ended);
-    rules.check_counts(key, spec, admitted.map(|(key, it)| (key, it.stay.usage)))?;
+    let admitted = inventories
+        .iter()
+        .filter(|(_, inventory)| !inventory.stay.ended);
+    rules.check_counts(
+        key,
+        spec,
+        admitted.map(|(key, inventory)| (key, inventory.stay.usage)),
+    )?;
     Ok(rules)
 }

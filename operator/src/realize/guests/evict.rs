@@ -66,7 +66,8 @@ impl Guests<'_> {
     ) -> Result<bool, CallError> {
         let (objects, version, kind) = (self.objects, &entry.version, id.group_kind());
         let found = objects.get(id, version).await?;
-        let Some(object) = found.filter(|it| workload_of(&it.metadata).as_ref() == Some(key))
+        let Some(object) =
+            found.filter(|object| workload_of(&object.metadata).as_ref() == Some(key))
         else {
             return Ok(true);
         };

@@ -1,4 +1,4 @@
-//! What a guest's namespace has besides the guest's own objects: limits that the host's owner sets, in each namespace that Hanse makes.
+//! The quota, the `LimitRange` and the network policies that the host's owner sets in each namespace that Hanse makes for a guest.
 
 use std::fmt::Debug;
 
@@ -27,10 +27,10 @@ use crate::{
     realize::build::defaults::container_defaults,
 };
 
-/// Where the chart lets operators listen for what the fences of pods ask.
+/// The port at which the chart lets operators answer the fences of pods.
 const ADMIN_PORT: u16 = 7444;
 
-/// Addresses that no public network routes: those of clusters and their networks, and of the machines' own services, such as the
+/// Addresses that no public network routes: the networks of clusters, and the machines' own services, such as the
 /// credentials that clouds hand out at 169.254.169.254 (RFC 1918, 3927, 6598). Azure's platform service has the public address 168.63.129.16.
 const PRIVATE_V4: [&str; 6] = [
     "10.0.0.0/8",
@@ -44,7 +44,7 @@ const PRIVATE_V4: [&str; 6] = [
 /// The same of IPv6 (RFC 4193, 4291).
 const PRIVATE_V6: [&str; 2] = ["fc00::/7", "fe80::/10"];
 
-/// The objects that there should be, and `None` for those that should not.
+/// The `spec` of each object; `None` if the object should not exist.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Limits {
     quota: Option<Value>,
@@ -84,7 +84,7 @@ impl Limits {
         if let Some(rules) = self
             .egress
             .as_mut()
-            .and_then(|it| it["egress"].as_array_mut())
+            .and_then(|policy| policy["egress"].as_array_mut())
         {
             rules.push(rule);
         }
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn the_clusters_networks_are_excepted_and_fences_reach_the_operators() {
-        let networks = ["203.0.113.0/24", "2001:db8::/56"].map(|it| it.parse().unwrap());
+        let networks = ["203.0.113.0/24", "2001:db8::/56"].map(|cidr| cidr.parse().unwrap());
         let limits = Limits::of(&GuestLimits::default(), Some("hanse-system"), &networks);
         let public = &limits.egress.unwrap()["egress"][3]["to"];
         assert_eq!(public[0]["ipBlock"]["except"][6], "203.0.113.0/24");

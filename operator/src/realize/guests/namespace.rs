@@ -23,8 +23,8 @@ use crate::{
     realize::{build::verify::Verified, objects::inventory},
 };
 
-/// For how long a namespace that was just made or found is not looked at again. Somebody who changes its labels meanwhile is corrected
-/// when something is placed there later; one that is deleted shows when an object cannot be made in it.
+/// How long a namespace that was just made or found is not read again. A change of its labels is reverted with a later placement there.
+/// Its deletion shows when an object cannot be made in it.
 const FRESH: Duration = Duration::from_secs(30);
 
 /// The namespaces of placements, as far as this process has just seen them: with many placements at once, each namespace is asked for
@@ -36,7 +36,7 @@ pub(crate) struct Namespaces {
     fresh: Mutex<BTreeMap<String, Fresh>>,
 }
 
-/// A namespace, and what limits the guest that it was made for.
+/// A namespace, and the limits of the guest that it was made for.
 type Applied = (Value, Option<Limits>);
 
 /// A namespace that is as it should be.
@@ -137,7 +137,9 @@ impl Namespaces {
 
     fn fresh<T>(&self, name: &str, look: impl FnOnce(&Fresh) -> T) -> Option<T> {
         let fresh = self.fresh.lock();
-        let known = fresh.get(name).filter(|it| it.since.elapsed() < FRESH);
+        let known = fresh
+            .get(name)
+            .filter(|known| known.since.elapsed() < FRESH);
         known.map(look)
     }
 
@@ -176,8 +178,8 @@ pub(crate) async fn keep(client: &Client, name: &str) -> Result<(), CallError> {
     optional(kept).await.map(drop)
 }
 
-/// Whether claims are in a namespace that do not go by themselves. Those of a `StatefulSet` are in no inventory. What may not be read may be
-/// there.
+/// Whether a namespace has claims that no owner will delete. The claims of a `StatefulSet` are in no inventory. A namespace whose claims
+/// the operator may not list counts as having claims.
 async fn has_claims(client: &Client, namespace: &str) -> Result<bool, CallError> {
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
     let stays = |claim: &PersistentVolumeClaim| {

@@ -94,7 +94,7 @@ impl Guests<'_> {
             let placement = self
                 .ledger
                 .slice()
-                .and_then(|it| it.placements.get(key).cloned());
+                .and_then(|slice| slice.placements.get(key).cloned());
             Box::pin(self.inventories.migrate(key, placement.as_deref())).await?;
             if let Some(inventory) = self.running_guest(key) {
                 Box::pin(self.store(key, Inventory { stay, ..inventory })).await?;
@@ -111,7 +111,7 @@ impl Guests<'_> {
         let inventories = self.inventories.lock();
         inventories
             .get(key)
-            .filter(|it| key.owner != self.cluster.owner && !it.stay.ended)
+            .filter(|inventory| key.owner != self.cluster.owner && !inventory.stay.ended)
             .cloned()
     }
 

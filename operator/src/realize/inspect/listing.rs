@@ -48,15 +48,22 @@ impl Scope {
     pub(super) async fn read(client: &Client, objects: &[Value]) -> Result<Self, CallError> {
         let field =
             |object: &Value, name: &str| object["metadata"][name].as_str().map(str::to_owned);
-        let Some(namespace) = objects.iter().find_map(|it| field(it, "namespace")) else {
+        let Some(namespace) = objects.iter().find_map(|object| field(object, "namespace")) else {
             return Ok(Self::default());
         };
         let mut scope = Self {
             namespace,
-            ownership: Ownership::new(objects.iter().filter_map(|it| field(it, "uid")).collect()),
+            ownership: Ownership::new(
+                objects
+                    .iter()
+                    .filter_map(|object| field(object, "uid"))
+                    .collect(),
+            ),
             ..Self::default()
         };
-        let has_custom = objects.iter().any(|it| GroupKind::of(it).is_custom());
+        let has_custom = objects
+            .iter()
+            .any(|object| GroupKind::of(object).is_custom());
         for (group, kind) in INTERMEDIATE
             .iter()
             .chain(OF_OPERATORS.iter().filter(|_| has_custom))
@@ -73,7 +80,7 @@ impl Scope {
         // A selector only saves work. It exists if a single object runs pods.
         let selectors: BTreeSet<_> = objects
             .iter()
-            .filter(|it| GroupKind::of(it).pod_pointer().is_some())
+            .filter(|object| GroupKind::of(object).pod_pointer().is_some())
             .map(labels_of_pods)
             .collect();
         let selector = selectors
@@ -102,7 +109,7 @@ impl Scope {
     fn note(&mut self, metadata: &ObjectMeta) -> bool {
         let uid = metadata.uid.clone().unwrap_or_default();
         let mut owners = metadata.owner_references.iter().flatten();
-        if let Some(controller) = owners.find(|it| it.controller == Some(true)) {
+        if let Some(controller) = owners.find(|owner| owner.controller == Some(true)) {
             self.ownership.add(uid.clone(), controller.uid.clone());
         }
         self.ownership.includes(&uid)
@@ -133,7 +140,7 @@ impl Scope {
             for event in found.items.into_iter().flat_map(serde_json::to_value) {
                 if event["involvedObject"]["uid"]
                     .as_str()
-                    .is_some_and(|it| self.ownership.includes(it))
+                    .is_some_and(|uid| self.ownership.includes(uid))
                 {
                     rows.push(EventRow::of(&event));
                 }
@@ -151,5 +158,5 @@ fn first_page(selector: &str) -> ListParams {
 }
 
 fn next_page(params: ListParams, token: Option<String>) -> Option<ListParams> {
-    Some(params.continue_token(&token.filter(|it| !it.is_empty())?))
+    Some(params.continue_token(&token.filter(|token| !token.is_empty())?))
 }

@@ -49,7 +49,7 @@ pub(super) async fn page(cluster: &Cluster, scope: &Scope, query: &LogQuery) -> 
         deadline: Instant::now() + PAGE_WITHIN,
     };
     let mut read = stream::iter(containers)
-        .map(|it| source.read(it))
+        .map(|container| source.read(container))
         .buffered(CONTAINERS_AT_ONCE);
     let mut bytes = 0;
     while let Some(mut next) = read.next().await {
@@ -90,7 +90,7 @@ impl Source<'_> {
             .query
             .cursors
             .get(&name)
-            .filter(|it| it.uid == container.uid);
+            .filter(|cursor| cursor.uid == container.uid);
         let start = known.cloned().unwrap_or_else(|| Cursor {
             uid: container.uid.clone(),
             restarts: container.restarts,
@@ -106,9 +106,9 @@ impl Source<'_> {
             since_time: start
                 .since()
                 .max(self.query.since)
-                .and_then(|it| Timestamp::from_second(it).ok()),
+                .and_then(|second| Timestamp::from_second(second).ok()),
             // Even with `--tail 0` the last line is needed, for the cursor.
-            tail_lines: tail.map(|it| it.max(1).into()),
+            tail_lines: tail.map(|lines| lines.max(1).into()),
             timestamps: true,
             ..LogParams::default()
         };
@@ -151,9 +151,10 @@ impl Source<'_> {
         reader: &mut LogReader,
     ) -> Result<(), String> {
         let pods = Request::new(Pod::url_path(&(), Some(self.namespace)));
-        let mut request = pods.logs(pod, params).map_err(|it| it.to_string())?;
+        let mut request = pods.logs(pod, params).map_err(|error| error.to_string())?;
         if self.cluster.isolation.workload_role.is_some() {
-            impersonate(request.headers_mut(), self.namespace).map_err(|it| it.to_string())?;
+            impersonate(request.headers_mut(), self.namespace)
+                .map_err(|error| error.to_string())?;
         }
         let body =
             self.cluster
@@ -168,8 +169,9 @@ impl Source<'_> {
         // The last line of a running container may be unfinished. A message of the kubelet has no line break either.
         let waits_for_end = self.query.follow && !params.previous;
         while !reader.is_full
-            && let Some((line, is_whole)) =
-                next_line(&mut body).await.map_err(|it| it.to_string())?
+            && let Some((line, is_whole)) = next_line(&mut body)
+                .await
+                .map_err(|error| error.to_string())?
         {
             if is_whole || !waits_for_end {
                 reader.push(line)?;

@@ -62,7 +62,7 @@ impl Autoscalers {
                 let targets: BTreeSet<_> = watched
                     .all()
                     .into_iter()
-                    .filter_map(|(_, it)| target_of(it.as_ref().ok()?))
+                    .filter_map(|(_, autoscaler)| target_of(autoscaler.as_ref().ok()?))
                     .collect();
                 let before = self.targets.lock().replace(targets.clone());
                 let before = before.unwrap_or_else(|| std::mem::take(&mut self.assumed.lock()));
@@ -84,7 +84,7 @@ fn target_of(autoscaler: &HorizontalPodAutoscaler) -> Option<ObjectId> {
     let group = target
         .api_version
         .as_deref()
-        .and_then(|it| it.split_once('/'))
+        .and_then(|api_version| api_version.split_once('/'))
         .map_or("", |(group, _)| group);
     Some(ObjectId {
         group: group.to_owned(),

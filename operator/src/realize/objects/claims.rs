@@ -41,7 +41,7 @@ pub(crate) async fn release(
             .owner_references
             .iter()
             .flatten()
-            .partition(|it| Some(&it.uid) == owner.metadata.uid.as_ref());
+            .partition(|reference| Some(&reference.uid) == owner.metadata.uid.as_ref());
         if !released.is_empty() {
             let patch = json!({"metadata": {"ownerReferences": others}});
             let claim = ObjectId {

@@ -37,7 +37,7 @@ pub(crate) fn is_merged(id: &ObjectId, conflict: &str) -> bool {
     id.is("", "ServiceAccount")
         && conflict
             .split("; ")
-            .all(|it| it.starts_with("imagePullSecrets "))
+            .all(|field| field.starts_with("imagePullSecrets "))
 }
 
 struct Placeholder {
@@ -86,10 +86,10 @@ fn placeholders(id: &ObjectId, object: &Value) -> Vec<Placeholder> {
         }
         _ => Vec::new(),
     };
-    found.retain(|it| {
+    found.retain(|field| {
         object
-            .pointer(&it.parent)
-            .is_some_and(|parent| parent.get(&it.name).is_some())
+            .pointer(&field.parent)
+            .is_some_and(|parent| parent.get(&field.name).is_some())
     });
     found
 }
@@ -103,13 +103,13 @@ fn keep_pull_secrets(account: &mut Value, live: &Value) {
     let names_in = |account: &Value| -> Vec<String> {
         let secrets = account["imagePullSecrets"].as_array().into_iter().flatten();
         secrets
-            .filter_map(|it| Some(it["name"].as_str()?.to_owned()))
+            .filter_map(|entry| Some(entry["name"].as_str()?.to_owned()))
             .collect()
     };
     let own = names_in(account);
     let mut injected = names_in(live);
     match live["metadata"]["annotations"][names::PULL_SECRETS_ANNOTATION].as_str() {
-        Some(applied) => injected.retain(|name| applied.split(',').all(|it| it != name)),
+        Some(applied) => injected.retain(|name| applied.split(',').all(|own| own != name)),
         None if is_applied(live, "/f:imagePullSecrets") => injected.clear(),
         None => {}
     }

@@ -81,7 +81,7 @@ impl<'a> Inventories<'a> {
             Some(outdated) if outdated.needs_migration => {
                 // Before any call that may fail: a `Single` has to stop with the lease in any case.
                 if let Some(Ok(Command::PutWorkload { spec, .. })) =
-                    placement.map(|it| it.proof.read())
+                    placement.map(|placement| placement.proof.read())
                 {
                     outdated.learn_stops(&spec);
                 }

@@ -1,4 +1,4 @@
-//! The record of what was applied in this cluster for a workload. It outlives this process and its volume.
+//! The list of the objects that were applied in this cluster for a workload. It outlives this process and its volume.
 //!
 //! One `ConfigMap` per placement in the operator's namespace. It is written *before* objects are applied, with the
 //! union of old and new, and trimmed after the objects that are no longer wanted are gone: at any moment it names at
@@ -29,7 +29,7 @@ use crate::cluster::{CallError, Cluster, applying, bounded, optional};
 
 pub(crate) use self::format1::migrate;
 
-/// What was applied for a workload.
+/// The objects that were applied for a workload.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Inventory {
@@ -38,14 +38,14 @@ pub(crate) struct Inventory {
     /// The federation that decided it; `None` if that was not noted yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) federation: Option<FederationId>,
-    /// The number of each author's last command that was applied, so that a leader cannot go back to an earlier one.
+    /// The number of each author's last command that was applied, so that a leader cannot go back to an earlier command.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) signed: BTreeMap<PublicKey, u64>,
     /// Every object that may exist.
     #[serde(with = "listed")]
     pub(crate) objects: BTreeMap<ObjectId, Entry>,
-    /// What existed before, and was deleted because nothing of the workload is to run here now. When it runs again, it is still not what Hanse
-    /// made.
+    /// The adopted objects that were deleted because nothing of the workload is to run here now. When the workload runs again, they still
+    /// count as adopted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) stopped: BTreeSet<ObjectId>,
     /// The claims, objects with claim templates and `CronJob`s that are idle here while another host runs their pods.
@@ -73,8 +73,8 @@ fn is_blank(stay: &Stay) -> bool {
 }
 
 impl Inventory {
-    /// The last epoch applied, as one of this federation. To a federation that was founded after the one that decided it was lost,
-    /// every epoch is a new one.
+    /// The last applied epoch, if `federation` decided it. A federation that was founded after the loss of the deciding federation
+    /// starts at epoch 0.
     pub(crate) fn epoch_in(&self, federation: &FederationId) -> Epoch {
         match &self.federation {
             Some(decided) if decided != federation => Epoch(0),
@@ -82,10 +82,12 @@ impl Inventory {
         }
     }
 
-    /// Forgets the numbers of commands if another ledger than that of `federation` has given them. One that was founded anew, or went on
+    /// Forgets the numbers of commands if another ledger than that of `federation` has given them. A ledger that was founded anew, or went on
     /// without a majority of its voters, may lack the last commands, and gives their numbers again.
     pub(crate) fn forget_numbers_of_others(&mut self, federation: &FederationView) {
-        let began = federation.succession.map_or(1, |it| it.index);
+        let began = federation
+            .succession
+            .map_or(1, |succession| succession.index);
         if self.epoch_in(&federation.id) < Epoch(began) {
             self.signed.clear();
         }
@@ -120,7 +122,7 @@ impl Inventory {
     }
 }
 
-/// What is known of an object that was applied.
+/// The inventory's entry for an applied object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Entry {
@@ -128,7 +130,7 @@ pub(crate) struct Entry {
     pub(crate) version: String,
     /// The wave it was applied in; the last is removed first.
     pub(crate) wave: u8,
-    /// Whether Hanse made it. What existed before is never deleted, except to stop it with the lease.
+    /// Whether Hanse made the object. An adopted object is never deleted, except to stop it with the lease.
     pub(crate) made: bool,
     /// How it is stopped when this member's lease ends; `None` if it may run on or runs nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -131,13 +131,13 @@ impl Live {
         self.ended.lock().retain(|id, _| !ids.contains(id));
     }
 
-    /// Forgets what is gone of workloads that are not placed here.
+    /// Forgets the deleted objects of workloads that are not placed here.
     pub(crate) fn forget_gone(&self, is_placed: impl Fn(&WorkloadKey) -> bool) {
         let mut objects = self.objects.lock();
         objects.retain(|_, (key, object)| object.is_some() || is_placed(key));
     }
 
-    /// Starts a watch for each kind that is not watched yet. The version is the one to watch it in.
+    /// Starts a watch for each kind that is not watched yet, in the version beside the kind.
     pub(crate) fn watch(&self, kinds: Vec<(GroupKind, String)>) {
         for (kind, version) in kinds {
             if self.watched.lock().insert(kind.clone()) {
@@ -233,7 +233,7 @@ impl Live {
                     value["metadata"]["annotations"][names::MANIFEST_ANNOTATION].as_str();
                 // A task from an older operator gets its hash when it is applied again.
                 let manifest = manifest
-                    .and_then(|it| it.parse().ok())
+                    .and_then(|hash| hash.parse().ok())
                     .unwrap_or(Digest([0; 32]));
                 self.ended.lock().insert(id.clone(), (end, manifest))
             }

@@ -1,7 +1,7 @@
 //! The objects in this cluster that carry Hanse's marks and that no inventory names: somebody deleted the inventory.
 //!
 //! A removal must not be confirmed before they are gone. They are looked for once per process, the first time that
-//! something is to be removed of which no inventory is known: what this process applies itself it knows.
+//! a workload without a known inventory is to be removed. This process knows the objects that it applies itself.
 
 use std::{collections::BTreeMap, ops::ControlFlow};
 
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::cluster::{CallError, bounded};
 
-/// An inventory for each workload that has marked objects here and for which `is_unknown`. Its waves are those of the kinds.
+/// An inventory for each workload that has marked objects here and for which `is_unknown`. Each object gets the default wave of its kind.
 ///
 /// One list per kind. A kind that the operator may not list is left out: it may not have applied one either.
 pub(crate) async fn find(
@@ -60,7 +60,7 @@ pub(crate) async fn find(
     Ok(found)
 }
 
-/// What another object owns goes with that. A controller may have copied the marks to it.
+/// An object with an owner is deleted with that owner. A controller may have copied the marks to it.
 fn has_owner(metadata: &ObjectMeta) -> bool {
     let owners = metadata.owner_references.as_ref();
     owners.is_some_and(|owners| !owners.is_empty())

@@ -53,7 +53,7 @@ pub(crate) fn scaled_by<'a>(object: &'a Value, path: &ScalePath) -> Option<&'a s
     managers.find(|manager| !is_drift(manager))
 }
 
-/// What kubectl calls itself, after `kubectl` and a hyphen, depending on what it is told to do.
+/// The suffixes of kubectl's field managers, after `kubectl` and a hyphen.
 const VERBS: [&str; 14] = [
     "annotate",
     "autoscale",
@@ -71,7 +71,7 @@ const VERBS: [&str; 14] = [
     "taint",
 ];
 
-/// Whether what this manager set is drift: a person with kubectl, or Hanse itself when it scaled. A plugin of kubectl is a program
+/// Whether the fields of this manager are drift: it is a person with kubectl, or Hanse itself when it scaled. A plugin of kubectl is a program
 /// like any other.
 pub(crate) fn is_drift(manager: &str) -> bool {
     let verb = manager.strip_prefix("kubectl-");
@@ -82,13 +82,15 @@ pub(crate) fn is_drift(manager: &str) -> bool {
 
 /// Whether Hanse owns a field, which is a JSON pointer in `FieldsV1`.
 pub(crate) fn is_applied(object: &Value, field: &str) -> bool {
-    managers(object)
-        .any(|it| it["manager"] == names::FIELD_MANAGER && it["fieldsV1"].pointer(field).is_some())
+    managers(object).any(|entry| {
+        entry["manager"] == names::FIELD_MANAGER && entry["fieldsV1"].pointer(field).is_some()
+    })
 }
 
 /// Whether only other managers own it.
 pub(crate) fn is_taken_over(object: &Value, field: &str) -> bool {
-    !is_applied(object, field) && managers(object).any(|it| it["fieldsV1"].pointer(field).is_some())
+    !is_applied(object, field)
+        && managers(object).any(|entry| entry["fieldsV1"].pointer(field).is_some())
 }
 
 /// The other managers with fields in a list or a block that `refusal` names. `refusal` has the form `FIELD: WHY; FIELD: WHY`.
@@ -143,7 +145,7 @@ fn project(value: &Value, fields: &Value) -> Value {
         return Value::Null;
     };
     if fields.keys().all(|name| name == ".") {
-        // The item itself, and none of what is in it unless it is a leaf.
+        // The manager owns the item itself, but its contents only if the item is a leaf.
         return if fields.is_empty() {
             value.clone()
         } else {

@@ -64,7 +64,7 @@ impl PodLists {
         let now = Instant::now();
         {
             let mut lists = self.0.lock();
-            lists.retain(|_, it| now < it.expires + LONGEST);
+            lists.retain(|_, list| now < list.expires + LONGEST);
             let cached = lists.entry(namespace.to_owned()).or_insert(Cached {
                 expires: now,
                 pods: None,
@@ -108,7 +108,7 @@ impl PodList {
                 found
                     .into_iter()
                     .flatten()
-                    .filter_map(|it| it.involved_object.uid.zip(it.message)),
+                    .filter_map(|event| event.involved_object.uid.zip(event.message)),
             );
         }
         let pods = Api::namespaced_with(client.clone(), namespace, &ApiResource::erase::<Pod>(&()));
@@ -159,8 +159,8 @@ impl PodList {
         let pod = self
             .troubled
             .iter()
-            .find(|pod| labels.split(',').all(|it| pod.labels.contains(it)));
-        pod.map(|it| &it.words)
+            .find(|pod| labels.split(',').all(|label| pod.labels.contains(label)));
+        pod.map(|pod| &pod.words)
             .or_else(|| self.warnings.get(uid))
             .cloned()
     }

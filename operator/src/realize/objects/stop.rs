@@ -33,7 +33,7 @@ impl Running {
 }
 
 impl Objects {
-    /// Asks an object to stop what it runs.
+    /// Asks an object to stop its pods.
     pub(crate) async fn stop(&self, object: &Running) -> Result<(), CallError> {
         let Running {
             id,

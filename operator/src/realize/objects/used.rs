@@ -1,4 +1,4 @@
-//! What would be deleted together with a Namespace or a `CustomResourceDefinition`.
+//! The reasons to keep an object: its annotations, and the objects that would be deleted with a Namespace or a CRD.
 
 use hanse_core::{
     id::WorkloadKey,
@@ -97,8 +97,8 @@ fn is_made_by_kubernetes(resource: &ApiResource) -> bool {
     )
 }
 
-/// Which object of this kind somebody else than this workload or Kubernetes made, in words: in one namespace, where what has an owner goes
-/// with it anyway, or in all.
+/// Names an object of this kind that neither this workload nor Kubernetes made. It searches all namespaces, or a single namespace, in
+/// which an object with an owner goes with that owner anyway.
 async fn foreign(
     objects: &Objects,
     key: &WorkloadKey,
@@ -124,7 +124,7 @@ async fn foreign(
             Ok(found
                 .map(|name| format!("{plural} '{name}' is kept or was not made by this workload")))
         }
-        // What may not be read may be anything.
+        // A kind that the operator may not list may have such objects.
         Err(CallError::Refused { code: 403, .. }) => Ok(Some(format!(
             "there may be {plural}, which Hanse may not read"
         ))),
@@ -132,7 +132,7 @@ async fn foreign(
     }
 }
 
-/// What Kubernetes makes in every namespace.
+/// Whether Kubernetes makes this object in every namespace.
 pub(crate) fn is_standard(kind: &str, name: &str) -> bool {
     matches!(
         (kind, name),

@@ -1,4 +1,4 @@
-//! What refused objects wait for, watched, so that a placement heals soon after the reason is gone.
+//! Watches the kinds that refused objects wait for, so that a placement heals soon after the reason is gone.
 //!
 //! One watch of metadata per kind, only while a placement waits for that kind. Changes are collected for [`COLLECT`], so a
 //! busy kind costs each waiting placement at most one attempt in that time.
@@ -100,7 +100,7 @@ impl Waits {
             }
             failures += 1;
         };
-        // What changed before the watch began is in its first list.
+        // The first list of the watch has the changes from before its start.
         let changes = changes(&self.client, &resource);
         pin_mut!(changes);
         while changes.next().await.is_some() {
@@ -120,7 +120,7 @@ pub(crate) fn namespaces() -> Watch {
     (GroupKind { group, kind }, "v1".to_owned())
 }
 
-/// What has to change before an object that was refused can be applied.
+/// The kinds of which an object has to change before a refused object can be applied.
 pub(crate) fn reasons(id: &ObjectId, version: &str, error: &CallError) -> Vec<Watch> {
     let kind = |group: &str, kind: &str, version: &str| {
         let (group, kind) = (group.to_owned(), kind.to_owned());

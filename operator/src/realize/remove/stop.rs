@@ -3,7 +3,7 @@
 //!
 //! It needs the inventories and this cluster's API server, and nothing else: no slice, no specification, no round. So
 //! nothing that is wrong with a workload, and no earlier call of a round, holds it up, and a process that was started
-//! inside a partition stops what an earlier one left running. What runs again although it was stopped is stopped again.
+//! inside a partition stops the objects that an earlier process left running. An object that runs again is stopped again.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -46,7 +46,7 @@ pub(crate) struct Stopper<'a> {
 impl Stopper<'_> {
     /// Keeps these workloads stopped while this member's lease is over. Runs until it is dropped.
     pub(crate) async fn keep_stopped(&self) {
-        // What was stopped since the lease ended, and has not been seen to run since.
+        // The objects that were stopped since the lease ended, and have not been seen to run since.
         let mut stopped = BTreeSet::new();
         let mut failed = BTreeSet::new();
         loop {
@@ -84,16 +84,19 @@ impl Stopper<'_> {
         let ends = standing.borrow().lease_ends;
         if let Some(ends) = ends {
             // A suspend of the machine ends it early.
-            let is_closed = timeout_at(ends, standing.wait_for(|it| it.lease_ends < Some(ends)))
-                .await
-                .is_ok_and(|it| it.is_err());
+            let is_closed = timeout_at(
+                ends,
+                standing.wait_for(|standing| standing.lease_ends < Some(ends)),
+            )
+            .await
+            .is_ok_and(|waited| waited.is_err());
             if is_closed {
                 sleep_until(ends).await;
             }
         }
     }
 
-    /// What is not known to be stopped.
+    /// The objects that are not known to be stopped.
     fn running(&self, stopped: &BTreeSet<ObjectId>) -> Vec<Running> {
         let inventories = self.inventories.lock();
         let objects = inventories.values().flat_map(Inventory::to_stop);

@@ -1,8 +1,8 @@
-//! What runs here by decisions that the ledger lacks, because it went on without a majority of its voters (docs/adr/0026), or that it has taken
-//! back, if another operator of this member has confirmed that.
+//! A stray is a workload that runs here by a decision that the ledger lacks. The ledger went on without a majority of its voters
+//! (docs/adr/0026), or another operator of this member has confirmed the removal.
 //!
-//! Such an object has neither a placement nor a removal, and a host deletes nothing without one. So it asks: if the ledger knows the workload,
-//! it answers with a removal. What the ledger does not know stays.
+//! A stray has neither a placement nor a removal, and a host deletes nothing without a removal. So the host asks. If the ledger knows the
+//! workload, it answers with a removal. A workload that the ledger does not know stays.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tracing::warn;
 
 use crate::realize::{ledger::Ledger, objects::inventories::Inventories};
 
-/// When a host asks first: by then what is lost has been placed anew, perhaps here.
+/// When a host asks first: by then a lost workload has been placed anew, perhaps here.
 const FIRST: Duration = Duration::from_mins(1);
 
 /// The longest pause between two questions. Each is an entry of the ledger for each workload.

@@ -1,6 +1,6 @@
 //! Removes objects from this cluster: in the reverse order of their application, a wave gone before the next is touched.
 //!
-//! What Hanse did not make, what others still use and what the removal keeps stays.
+//! An object stays if Hanse did not make it, if others still use it, or if the removal keeps it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,19 +27,19 @@ use crate::{
     },
 };
 
-/// What Kubernetes itself removes when the dependents of an object are gone.
+/// The finalizer that Kubernetes itself removes when the dependents of an object are gone.
 const FOREGROUND: &str = "foregroundDeletion";
 
-/// What came of removing objects.
+/// The result of removing objects.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Removed {
-    /// What is still there, and what it waits for.
+    /// Each object that is still there, with the cause of its wait.
     pub(crate) pending: Vec<String>,
-    /// What stays although it is no longer part of the workload, and why.
+    /// Each object that stays although it is no longer part of the workload, with the reason.
     pub(crate) left: Vec<String>,
 }
 
-/// What became of one object.
+/// The result for one object.
 enum Fate {
     Gone,
     Going(String),
@@ -56,7 +56,7 @@ pub(crate) struct Terms {
     pub(crate) moves: bool,
 }
 
-/// Removes `ids`, and takes those that are gone or left behind out of `inventory`.
+/// Removes `ids`, and takes the objects that are gone or left behind out of `inventory`.
 pub(crate) async fn remove(
     objects: &Objects,
     key: &WorkloadKey,
@@ -101,7 +101,8 @@ async fn remove_one(
     let (keep, heirs) = (terms.keep, &terms.heirs);
     let version = &entry.version;
     let found = objects.get(id, version).await?;
-    let Some(object) = found.filter(|it| workload_of(&it.metadata).as_ref() == Some(key)) else {
+    let Some(object) = found.filter(|object| workload_of(&object.metadata).as_ref() == Some(key))
+    else {
         return Ok(Fate::Gone);
     };
     let stops = terms.moves && !entry.made;
@@ -111,7 +112,7 @@ async fn remove_one(
         }
         objects.unfence(id, version, &object).await?;
     }
-    // What Hanse made and runs is made anew for the other workload: a copy of this one is about to start elsewhere.
+    // A running object that Hanse made is made anew for the other workload, because its own workload is about to start elsewhere.
     let passes_on = stops || !terms.moves || stop_of(entry, &object) == Some(Stop::Nothing);
     if let Some(heir) = heirs.get(&id.manifest()).filter(|_| passes_on) {
         objects.hand_over(id, version, heir, entry.made).await?;
@@ -207,7 +208,7 @@ pub(crate) async fn ends(
     Ok(runs.then(|| "has terminating pods".to_owned()))
 }
 
-/// What an object whose deletion was asked for waits for.
+/// The cause of the wait of an object that is being deleted.
 fn waits_for(object: &DynamicObject) -> String {
     let finalizers = object.metadata.finalizers.iter().flatten();
     let others: Vec<_> = finalizers

@@ -73,7 +73,7 @@ impl Workloads {
             let backends = spec
                 .backends_of(manifest)
                 .into_iter()
-                .map(|it| ObjectId::of(it, namespace))
+                .map(|backend| ObjectId::of(backend, namespace))
                 .collect();
             Some((
                 route.host.clone(),
@@ -148,24 +148,24 @@ impl Exposure {
         let objects: Vec<_> = self
             .targets
             .values()
-            .filter_map(|it| live.get(&it.object))
+            .filter_map(|target| live.get(&target.object))
             .collect();
         let names: BTreeSet<_> = objects
             .iter()
             .flat_map(external_addresses)
-            .filter(|it| it.parse::<IpAddr>().is_err())
+            .filter(|address| address.parse::<IpAddr>().is_err())
             .map(str::to_owned)
             .collect();
         if self.resolved.keys().eq(&names)
             && self
                 .resolved_at
-                .is_some_and(|it| it.elapsed() < RESOLVE_EVERY)
+                .is_some_and(|resolved_at| resolved_at.elapsed() < RESOLVE_EVERY)
         {
             return BTreeSet::new();
         }
         self.resolved = names
             .iter()
-            .map(|it| (it.clone(), self.resolved.remove(it).unwrap_or_default()))
+            .map(|name| (name.clone(), self.resolved.remove(name).unwrap_or_default()))
             .collect();
         self.resolved_at = Some(Instant::now());
         names
@@ -197,5 +197,5 @@ async fn look_up(name: String) -> Option<(String, BTreeSet<IpAddr>)> {
         .await
         .ok()?
         .ok()?;
-    Some((name, found.map(|it| it.ip()).collect()))
+    Some((name, found.map(|address| address.ip()).collect()))
 }

@@ -1,4 +1,4 @@
-//! What this process applied for a placement, so that what is unchanged needs no call.
+//! The objects that this process applied for a placement, so that an unchanged object needs no call.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What a round finds that is not as it should be, and what follows from it.
+//! The problems that a round finds, their message, and the time of the next round.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -29,7 +29,7 @@ const APPLY_AGAIN: Duration = Duration::from_mins(5);
 /// How soon a placement that RBAC refused is applied again. The operator may not watch roles.
 const RIGHTS_AGAIN: Duration = Duration::from_secs(10);
 
-/// What is not as it should be.
+/// The problems of one round.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     /// Objects that could not be applied, and why.
@@ -42,11 +42,11 @@ pub(crate) struct Findings {
     pub(crate) is_outage: bool,
     /// Objects that left the list and are still there, or that differ from the reference that they serve, in words. They do not keep the placement from being ready.
     pub(crate) lingering: Vec<String>,
-    /// What is said of objects that others change again and again, and how long each waits until it is set back.
+    /// The message about each object that another controller changes repeatedly, and the wait until it is reverted.
     pub(crate) contested: Vec<(String, Duration)>,
-    /// What the next step waits for.
+    /// The cause of the next step's wait.
     pub(crate) waiting: Option<String>,
-    /// The kinds of which an object has to change before what was refused can succeed.
+    /// The kinds of which an object has to change before a refused call can succeed.
     pub(crate) waits_for: BTreeSet<Watch>,
 }
 
@@ -78,9 +78,9 @@ impl Findings {
         self.refused.push(format!("{subject}: {error}"));
     }
 
-    /// Puts into the report what was found.
+    /// Puts the findings into the report.
     pub(super) fn explain(&self, report: &mut PlacementReport) {
-        // What waits for a task that has failed waits for a change of it.
+        // A wave that waits for a failed task waits for an edit, so the report keeps the failure.
         let has_failed = report.phase == PlacementPhase::Failed && !self.has_refusals();
         if let Some(message) = self.words().filter(|_| !has_failed) {
             report.phase = self.phase();
@@ -93,7 +93,7 @@ impl Findings {
         }
     }
 
-    /// What is wrong or waited for, in one line; `None` if everything is done.
+    /// The refusals or the cause of the wait, in one line; `None` if everything is done.
     fn words(&self) -> Option<String> {
         if !self.has_refusals() {
             return self.waiting.as_ref().map(|what| format!("waiting: {what}"));

@@ -25,12 +25,12 @@ impl Reporter<'_> {
                 let live = self.live.get(&id);
                 let manager = live
                     .as_ref()
-                    .and_then(|it| self.autoscalers.manager_of(&id, it, &scale))
+                    .and_then(|object| self.autoscalers.manager_of(&id, object, &scale))
                     .map(str::to_owned);
                 (id.manifest(), scale, live, manager)
             })
             .collect();
-        // What has failed in another member was never applied here.
+        // A task that has failed in another member was never applied here.
         let known: BTreeSet<_> = live.iter().map(|(id, ..)| id.clone()).collect();
         let failed = placement.failed.keys();
         let failed = failed.filter(|id| placement.share.runs_task(id) && !known.contains(*id));
@@ -40,7 +40,10 @@ impl Reporter<'_> {
             .map(|(id, scale, object, manager)| Observed {
                 id: id.clone(),
                 object: object.as_ref(),
-                failed: placement.failed.get(id).map(|it| it.message.as_str()),
+                failed: placement
+                    .failed
+                    .get(id)
+                    .map(|failure| failure.message.as_str()),
                 scale: scale.clone(),
                 scaled_by: manager.as_deref(),
             })

@@ -62,9 +62,9 @@ impl Reporter<'_> {
         let ids = self.inventories.marked(key).into_iter();
         let objects = ids.filter_map(|(id, _)| self.live.get(&id));
         objects
-            .filter(|it| {
-                labels_of_pods(it).is_some()
-                    && (is_starting_job(it) || rules.assess(it) != Health::Ready)
+            .filter(|object| {
+                labels_of_pods(object).is_some()
+                    && (is_starting_job(object) || rules.assess(object) != Health::Ready)
             })
             .take(OBJECTS)
             .collect()
@@ -79,8 +79,11 @@ impl Reporter<'_> {
                 objects.first()?["metadata"]["namespace"].as_str()?,
             )
             .await?;
-        objects
-            .iter()
-            .find_map(|it| pods.trouble(&labels_of_pods(it)?, it["metadata"]["uid"].as_str()?))
+        objects.iter().find_map(|object| {
+            pods.trouble(
+                &labels_of_pods(object)?,
+                object["metadata"]["uid"].as_str()?,
+            )
+        })
     }
 }

@@ -176,7 +176,7 @@ fn a_leader_cannot_go_back_to_an_earlier_command_of_an_author() {
         });
     };
     assert_eq!(applied(2, succeeded), "verified");
-    // Also those of others, which are not signed again yet.
+    // The same holds for the commands of other authors, which are not signed again yet.
     let mut case = case();
     let other = PrivateKey::from_seed(&[2; 32]).public();
     case.inventory = Some(Inventory {

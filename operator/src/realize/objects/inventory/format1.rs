@@ -78,9 +78,12 @@ impl Inventory {
             return;
         }
         for (id, entry) in &mut self.objects {
-            let manifest = spec.manifests.iter().find(|it| it.id() == id.manifest());
+            let manifest = spec
+                .manifests
+                .iter()
+                .find(|manifest| manifest.id() == id.manifest());
             entry.stop = manifest
-                .and_then(|it| it.stop().ok()?)
+                .and_then(|manifest| manifest.stop().ok()?)
                 .filter(|stop| *stop != Stop::Nothing);
         }
     }
