@@ -1,5 +1,6 @@
 //! The import order of every crate. Sibling modules never import one another in a circle, at any depth, and the layers of the operator,
 //! of `core` and of the planner import only from earlier layers. A module and its own submodules may use each other.
+//! In the plugin only `main` imports `arguments`. In `realize` and `observe` the methods of a type stand in its module or below it.
 //!
 //! Checked in the sources, outside comments and tests: every path that begins with `crate::` or `super::`, followed through re-exports.
 
@@ -45,6 +46,9 @@ const LAYERS: [(&str, &[&str], &str); 3] = [
     ),
 ];
 
+/// The layers of the operator in which the methods of a type stand in its module or below it.
+const METHODS_WITH_THEIR_TYPE: [&str; 2] = ["realize", "observe"];
+
 /// A path from the root of a crate.
 type Name = Vec<String>;
 
@@ -57,6 +61,10 @@ struct Crate {
     modules: BTreeMap<Name, Vec<Name>>,
     /// The original path behind each name that a module imports.
     aliases: BTreeMap<Name, Name>,
+    /// The path of each struct and enum.
+    types: BTreeSet<Name>,
+    /// The module of each inherent `impl` block, and the path by which the block names its type.
+    impls: Vec<(Name, Name)>,
 }
 
 impl Crate {
@@ -109,7 +117,37 @@ impl Crate {
             let alias = [&module[..], &path[path.len() - 1..]].concat();
             self.aliases.entry(alias).or_insert_with(|| path.clone());
         }
+        for name in text.lines().filter_map(defined_type) {
+            self.types
+                .insert([&module[..], &[name.to_owned()]].concat());
+        }
+        for block in format!("\n{text}").split("\nimpl").skip(1) {
+            if let Some(path) = inherent_type(block, &module) {
+                self.impls.push((module.clone(), path));
+            }
+        }
         self.modules.insert(module, paths);
+    }
+
+    /// The inherent `impl` blocks in `layer` that stand neither in the module of their type nor below it.
+    fn stray_impls(&self, layer: &str) -> Vec<String> {
+        let mut strays = Vec::new();
+        for (module, path) in &self.impls {
+            if module.first().is_none_or(|first| first != layer) {
+                continue;
+            }
+            let name = path.last().unwrap();
+            let mut defined = path.clone();
+            if !self.types.contains(&defined) {
+                defined = self.resolve(path);
+                defined.push(name.clone());
+            }
+            let home = &defined[..defined.len() - 1];
+            if !self.types.contains(&defined) || !module.starts_with(home) {
+                strays.push(format!("{}: impl {}", module.join("/"), defined.join("::")));
+            }
+        }
+        strays
     }
 
     /// The module that defines `path`.
@@ -199,6 +237,36 @@ fn expand<'t>(text: &'t str, prefix: &[String], paths: &mut Vec<Name>) -> &'t st
         .map_or(rest, |it| it.trim_start_matches(is_name))
 }
 
+/// The name of the struct or enum whose definition begins in `line`.
+fn defined_type(line: &str) -> Option<&str> {
+    let mut words = line.split(' ').skip_while(|word| word.starts_with("pub"));
+    if !matches!(words.next()?, "struct" | "enum") {
+        return None;
+    }
+    words.next()?.split(|letter| !is_name(letter)).next()
+}
+
+/// The type of an `impl` block in `module`, from the text behind the keyword. `None` if the block implements a trait.
+fn inherent_type(block: &str, module: &[String]) -> Option<Name> {
+    let (header, _) = block.split_once('{')?;
+    let mut without_generics = String::new();
+    let mut depth = 0;
+    for letter in header.replace("->", "").chars() {
+        match letter {
+            '<' => depth += 1,
+            '>' => depth -= 1,
+            _ if depth == 0 => without_generics.push(letter),
+            _ => {}
+        }
+    }
+    if without_generics.split_whitespace().nth(1) == Some("for") {
+        return None;
+    }
+    let mut paths = Vec::new();
+    expand(&without_generics, module, &mut paths);
+    paths.pop()
+}
+
 /// The modules in or between circles: the rest after removing, again and again, each module that imports none or that none imports.
 fn in_circles(mut imports: Imports) -> Vec<String> {
     loop {
@@ -260,6 +328,58 @@ fn a_circle_through_a_re_export_is_found() {
     };
     assert_eq!(circles("// use super::A;"), Vec::<String>::new());
     assert_eq!(circles("fn f() { crate::top::A::new() }"), ["a", "b"]);
+}
+
+#[test]
+fn only_main_imports_the_arguments_of_the_plugin() {
+    let imports = &Crate::read("cli/src").imports()[&Name::new()];
+    assert!(imports["members"].contains("output"), "{imports:?}");
+    for (module, targets) in imports {
+        assert!(!targets.contains("arguments"), "{module} imports arguments");
+    }
+}
+
+#[test]
+fn methods_stand_in_the_module_of_their_type_or_below_it() {
+    let operator = Crate::read("src");
+    let strays = METHODS_WITH_THEIR_TYPE.map(|layer| operator.stray_impls(layer));
+    assert_eq!(strays.concat(), Vec::<String>::new());
+}
+
+#[test]
+fn an_impl_outside_the_module_of_its_type_is_found() {
+    let strays = |module: &str, source: &str| {
+        let mut found = Crate::default();
+        for (module, source) in [
+            ("top", "pub use self::a::Round;"),
+            ("top/a", "pub(super) struct Round<'a>(&'a str);"),
+            ("top/b", "pub enum Round {}\nimpl Round {}"),
+            (module, source),
+        ] {
+            found.add(module.split('/').map(str::to_owned).collect(), source);
+        }
+        found.stray_impls("top")
+    };
+    for (module, source) in [
+        ("top/a/c", "use super::Round;\nimpl<'a> Round<'a> {}"),
+        ("top/a/c", "use crate::top::Round;\nimpl Round<'_> {}"),
+        ("top/c", "struct X<K>(K);\nimpl<K: Ord> X<K> {}"),
+        (
+            "top/c",
+            "use super::Round;\nimpl<T> From<T>\n    for Round<'_> {}",
+        ),
+        ("other", "use crate::top::Round;\nimpl Round<'_> {}"),
+    ] {
+        assert_eq!(strays(module, source), Vec::<String>::new(), "{source}");
+    }
+    for (module, source) in [
+        ("top/c", "use super::Round;\nimpl<'a> Round<'a> {}"),
+        ("top/c", "impl<F: Fn() -> Vec<u8>> super::a::Round<F> {}"),
+        ("top/b/c", "use crate::top::a::Round;\nimpl Round<'_> {}"),
+    ] {
+        let expected = format!("{module}: impl top::a::Round");
+        assert_eq!(strays(module, source), [expected]);
+    }
 }
 
 #[test]

@@ -24,7 +24,7 @@
 //! Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, 130 interrupted.
 //!
 //! Each command's module has its own arguments; `arguments` puts them together, and nothing but `main` imports it. No
-//! modules import one another in a circle (`tests/imports.rs`).
+//! modules import one another in a circle (`operator/tests/imports.rs`).
 
 use std::process::ExitCode;
 
