@@ -52,10 +52,11 @@ fn a_seed_repeats_itself() {
 /// The seed with which it was found last. To begin there saves minutes; after a change of the code it may be a later one.
 const fn first_seen(mutation: Mutation) -> u64 {
     match mutation {
-        Mutation::HearQuorum => 30,
-        Mutation::CheckGeneration => 80,
+        Mutation::HearQuorum => 58,
+        Mutation::CheckGeneration => 115,
+        Mutation::Sync => 8,
         Mutation::EndLease | Mutation::StopSingles => 5,
-        Mutation::Sync | Mutation::StoreVote | Mutation::FreshSeat => 1,
+        Mutation::StoreVote | Mutation::FreshSeat => 1,
         _ => 0,
     }
 }
