@@ -27,12 +27,17 @@ const CRATES: [&str; 8] = [
 ];
 
 /// The crate, the parent module, and its submodules in import order.
-const LAYERS: [(&str, &[&str], &str); 3] = [
+const LAYERS: [(&str, &[&str], &str); 4] = [
     (
         "src",
         &[],
         "peer environment identity invitation settings cluster replicate uplink voter authors seal observe realize report names \
          services ops fence gateway backup enter run",
+    ),
+    (
+        "src",
+        &["realize"],
+        "metrics objects ledger build state inputs status bundles guests remove data apply trial inspect round follow run",
     ),
     (
         "core/src",
