@@ -244,7 +244,9 @@ fn expand<'t>(text: &'t str, prefix: &[String], paths: &mut Vec<Name>) -> &'t st
 
 /// The name of the struct or enum whose definition begins in `line`.
 fn defined_type(line: &str) -> Option<&str> {
-    let mut words = line.split(' ').skip_while(|word| word.starts_with("pub"));
+    // `pub(in crate::a)` has two words.
+    let is_visibility = |word: &&str| word.starts_with("pub") || word.ends_with(')');
+    let mut words = line.split(' ').skip_while(is_visibility);
     if !matches!(words.next()?, "struct" | "enum") {
         return None;
     }
@@ -357,7 +359,7 @@ fn an_impl_outside_the_module_of_its_type_is_found() {
         let mut found = Crate::default();
         for (module, source) in [
             ("top", "pub use self::a::Round;"),
-            ("top/a", "pub(super) struct Round<'a>(&'a str);"),
+            ("top/a", "pub(in crate::top) struct Round<'a>(&'a str);"),
             ("top/b", "pub enum Round {}\nimpl Round {}"),
             (module, source),
         ] {
