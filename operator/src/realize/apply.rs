@@ -98,7 +98,7 @@ struct Round<'a> {
     record: Record,
     inventory: Inventory,
     findings: Findings,
-    /// Whether the round has written to the API server.
+    /// Whether the round has prepared the namespace or applied an object.
     busy: bool,
     /// The workload's Namespace, once a check has read it.
     namespace: OnceCell<Box<Namespace>>,

@@ -32,8 +32,8 @@ pub(super) struct Inputs<'a> {
 }
 
 impl Inputs<'_> {
-    /// The inputs for verifying a placement. `None` while this cluster's terms, the proof of a new author or the key of a circle is
-    /// missing.
+    /// The inputs for verifying a placement. `None` while this cluster's terms are missing, or a request for the proof of a new author or
+    /// for the key of a circle is unanswered.
     pub(super) async fn dereference<'a>(
         &'a self,
         slice: &'a Slice,

@@ -46,7 +46,7 @@ impl Record {
     }
 
     /// Whether `placement` follows a time without one, as far as a host can tell that missed the removal or did not finish it. `applied`
-    /// is the epoch in the inventory, and `last` the record of this process, which a removal and a restart erase.
+    /// is the epoch in the inventory, and `last` the record of this process, which a removal, a vanished row and a restart erase.
     pub(crate) fn is_return(
         last: Option<&Self>,
         applied: Epoch,
