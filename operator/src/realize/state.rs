@@ -26,7 +26,7 @@ pub(super) struct WorkloadState {
     pub(super) record: Option<Record>,
     /// The author's compiled health rules, and the generation that they are from.
     rules: Option<(Generation, Arc<Rules>)>,
-    /// Since when an object with pods is not ready.
+    /// The time at which a round first found an unready object with pods.
     pub(super) unready_since: Option<Instant>,
     exposure: Option<Box<Exposure>>,
     pub(super) copy: Option<Box<Watched>>,
