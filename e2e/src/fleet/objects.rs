@@ -118,10 +118,22 @@ impl Fleet {
 
     /// Waits until a workload is ready for the specification that it has now.
     pub async fn await_ready(&self, member: &str, workload: &str, namespace: &str) -> Result<()> {
+        self.await_ready_within(SETTLES_WITHIN, member, workload, namespace)
+            .await
+    }
+
+    /// As [`await_ready`](Self::await_ready), for a workload that takes longer than usual.
+    pub async fn await_ready_within(
+        &self,
+        patience: std::time::Duration,
+        member: &str,
+        workload: &str,
+        namespace: &str,
+    ) -> Result<()> {
         let object = format!("fwl/{workload}");
         let path = format!("{READY} {{.status.observedGeneration}}/{{.metadata.generation}} {WHY}");
         let description = format!("{object} in {namespace} is ready");
-        await_condition(description, SETTLES_WITHIN, async || {
+        await_condition(description, patience, async || {
             let found = self.value(member, &object, namespace, &path).await?;
             let current = found
                 .split_whitespace()

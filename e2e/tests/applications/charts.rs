@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use hanse_e2e::{
-    Fleet,
+    Fleet, SOON,
     yaml::{definition, deployment, workload},
 };
 
@@ -33,7 +33,9 @@ pub(super) async fn a_large_chart_is_installed_upgraded_and_deleted(fleet: &Flee
         objects
     };
     app.wrap(&chart([600, 500, 500, 500, 400])).await?;
-    app.ready().await?;
+    // Its 130 objects take 40 s beside the other steps on two busy cores.
+    let ready = async || fleet.await_ready_within(SOON, HOME, "stack", "stack").await;
+    ready().await?;
     let host = app.value(HOME, "fwl/stack", "{.status.hosts}").await?;
     let hosts = fleet.values("cm/stack", "kube-system", NAME).await?;
     ensure!(hosts.keys().eq([&host]), "the companion is in {hosts:?}");
@@ -51,10 +53,10 @@ pub(super) async fn a_large_chart_is_installed_upgraded_and_deleted(fleet: &Flee
     let before = identities().await?;
     // Objects change their workload in both directions, and companions go.
     app.wrap(&chart([1, 1, 300, 1, 700])).await?;
-    app.ready().await?;
+    ready().await?;
     app.has(HOME, "fwl", NAMES, "stack stack.part-1").await?;
     ensure!(identities().await? == before, "a CRD was made again");
-    app.kubectl(HOME, "delete fwl stack --timeout=90s").await?;
+    app.kubectl(HOME, "delete fwl stack --timeout=180s").await?;
     app.has(HOME, "fwl", NAMES, "").await?;
     ensure!(identities().await?.is_empty(), "a CRD is left");
     fleet
