@@ -104,7 +104,8 @@ struct Task {
     next_beat: u64,
     suspends: Suspends,
     route: Route,
-    /// The stream that fell silent, until another stream is open. A slow leader may answer it sooner than it opens a new stream.
+    /// The stream that fell silent or gives way to the own voter, until another stream is open. A slow leader may answer it sooner than it
+    /// opens a new stream, and over a long distance the opening takes long enough for a suspicion.
     silent: Option<Conversation>,
     /// The voters that the last refusal named, until a stream is open.
     named: Vec<Peer>,
@@ -163,7 +164,8 @@ impl Task {
             }
         };
         self.note_end(&open.target, &end, open.is_answered);
-        if let StreamEnd::Silent(_) = end {
+        if let StreamEnd::Silent(_) | StreamEnd::OwnVoter = end {
+            open.gives_way = matches!(end, StreamEnd::OwnVoter);
             self.silent = Some(open);
         }
         end
@@ -171,7 +173,10 @@ impl Task {
 
     /// The silent stream if it answers again, or else a new stream through the next voter.
     async fn next_stream(&mut self) -> Result<Conversation, StreamEnd> {
-        if let Some(open) = self.silent.take_if(|open| !open.is_silent(self.timings)) {
+        let resumes = |open: &mut Conversation| {
+            !std::mem::take(&mut open.gives_way) && !open.is_silent(self.timings)
+        };
+        if let Some(open) = self.silent.take_if(resumes) {
             let has_slice = self.feed.has_slice_of_stream();
             self.standing.set_told_as(has_slice.then_some(open.role));
             return Ok(open);

@@ -34,6 +34,8 @@ pub(super) struct Conversation {
     /// Ends when this member's own voter knows that another voter leads; never if this member does not vote.
     another_leads: BoxFuture<'static, ()>,
     pub(super) role: Role,
+    /// Whether the own voter gets one attempt before this stream is used again.
+    pub(super) gives_way: bool,
 }
 
 impl Conversation {
@@ -95,13 +97,14 @@ impl Task {
             is_answered: false,
             another_leads: self.another_leads(),
             role,
+            gives_way: false,
         })
     }
 
     /// Handles the next event of the open stream.
     pub(super) async fn step(&mut self, open: &mut Conversation) -> Result<(), StreamEnd> {
         tokio::select! {
-            _ = open.beat.tick() => self.check_stream(open).and_then(|()| self.send_heartbeat(&open.up)),
+            _ = open.beat.tick() => self.tick(open),
             message = open.down.next() => self.receive(open, message),
             Ok(()) = self.settings.role.changed() => Err(StreamEnd::Role(*self.settings.role.borrow())),
             Ok(()) = self.settings.local.changed() => {
@@ -125,11 +128,12 @@ impl Task {
         }
     }
 
-    /// Fails if the stream is silent, or if this member's own voter can take it.
-    fn check_stream(&mut self, open: &Conversation) -> Result<(), StreamEnd> {
+    /// Sends a heartbeat. Fails if the stream is silent, or if this member's own voter can take it.
+    fn tick(&mut self, open: &Conversation) -> Result<(), StreamEnd> {
         if open.is_silent(self.timings) {
             return Err(StreamEnd::Silent(self.timings.acknowledged_within()));
         }
+        self.send_heartbeat(&open.up)?;
         if !open.is_answered {
             return Ok(());
         }
