@@ -73,9 +73,15 @@ timings:
   electionMin: null
   electionMax: null
 
+rollout:
+  prometheus:
+    # The Prometheus that the gates of rollouts query in this cluster, such as http://prometheus.monitoring:9090. A guest also needs
+    # `metrics: true` in its grant, because a query can read any series.
+    url: ""
+
 notify:
-  # The operator posts a JSON event to the URL in this Secret at each failover. It is a Secret because anyone with the
-  # webhook URL of a chat system can post to it.
+  # The operator posts a JSON event to the URL in this Secret at each failover, paused rollout and rollback. It is a Secret
+  # because anyone with the webhook URL of a chat system can post to it.
   urlSecret:
     name: ""
     key: url

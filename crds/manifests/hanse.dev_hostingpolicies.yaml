@@ -125,6 +125,9 @@ spec:
                       maximum: 100000
                       minimum: 0
                       type: integer
+                    metrics:
+                      description: Whether the gates of the guest's rollouts may query this cluster's Prometheus. A query can read any series. Needs the chart value `rollout.prometheus.url`. Of several grants for one namespace, all must allow it.
+                      type: boolean
                     name:
                       description: Name of the grant, unique within the policy and used in the status. Unnamed grants appear in the status as `grant-1`, `grant-2` and so on.
                       maxLength: 63

@@ -123,6 +123,16 @@ pub const ROTATE_KEY_ANNOTATION: &str = "hanse.dev/rotate-key";
 /// removes it, or replaces it by [`VOTE_REJECTED`] and the reason.
 pub const DATA_REQUEST_ANNOTATION: &str = "hanse.dev/data-request";
 
+/// Annotation on a workload: a request of `kubectl hanse rollout` or `restart`, in JSON. The operator removes it, or replaces it by
+/// [`VOTE_REJECTED`] and the reason.
+pub const ROLLOUT_ANNOTATION: &str = "hanse.dev/rollout";
+
+/// Annotation on a pod template in a host: the last revision that changed a `ConfigMap` or a Secret of its pods.
+pub const SETTINGS_ANNOTATION: &str = "hanse.dev/settings-revision";
+
+/// Annotation on a pod template in a host: the ledger's entry of the last `kubectl hanse restart`.
+pub const RESTARTED_ANNOTATION: &str = "hanse.dev/restarted";
+
 /// Between the verb and the owner in the name of an annotation on the `Federation` that casts a vote: `expel.hanse.dev/OWNER`. The
 /// value is [`TRUE`], or for `readmit` the sponsor.
 pub const VOTE_INFIX: &str = ".hanse.dev/";

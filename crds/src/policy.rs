@@ -137,6 +137,10 @@ pub struct Grant {
     /// `Pods`: pods with their node names, and Events. `None`: nothing. Of several grants for one namespace, the lowest value applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub visibility: Option<Visibility>,
+    /// Whether the gates of the guest's rollouts may query this cluster's Prometheus. A query can read any series. Needs the chart value
+    /// `rollout.prometheus.url`. Of several grants for one namespace, all must allow it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub metrics: bool,
     /// Maximum number of namespaces per guest owner that may have workloads in this cluster. Lowering the limit does not
     /// evict a namespace that already has workloads here. Defaults to no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]

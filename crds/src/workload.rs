@@ -11,6 +11,7 @@ mod overrides;
 mod placement;
 mod preference;
 mod reference;
+mod rollout;
 mod selector;
 mod status;
 mod traffic;
@@ -25,6 +26,10 @@ pub use placement::{
 };
 pub use preference::{Division, ImagePreference, Preference, PricePreference, Rebalance, Weight};
 pub use reference::{Reference, ReferenceKind};
+pub use rollout::{
+    HttpGate, OnFailure, PrometheusGate, RevisionStatus, Rollout, RolloutGates, RolloutHost,
+    RolloutHostState, RolloutPhase, RolloutStage, RolloutStatus,
+};
 pub use selector::{LabelExpression, LabelOperator, MemberSelector};
 pub use status::{
     Exclusion, FederatedWorkloadStatus, Fencing, PlacementState, PlacementStatus, StandbyStatus,
@@ -201,6 +206,11 @@ pub struct FederatedWorkloadSpec {
     /// `failover.standby` and gateways.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<DataRules>,
+
+    /// Rolls an edit out in stages, and rolls it back if a gate fails. `{}` takes one host, then half of the hosts, then the rest. Without
+    /// this field an edit reaches all hosts at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Rollout>,
 }
 
 /// A health check for objects of a kind, as CEL expressions over `object`, the live object in its host.

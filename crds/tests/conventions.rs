@@ -80,8 +80,12 @@ fn is(schema: &JSONSchemaProps, type_: &str) -> bool {
 #[test]
 fn every_schema_has_a_type_the_api_server_can_prune_by() {
     let types = ["array", "boolean", "integer", "object", "string"];
+    let has_type = |schema: &JSONSchemaProps| {
+        schema.x_kubernetes_int_or_string == Some(true)
+            || types.iter().any(|type_| is(schema, type_))
+    };
     assert_eq!(
-        breaches(|_, schema| !types.iter().any(|type_| is(schema, type_))),
+        breaches(|_, schema| !has_type(schema)),
         [PARTS_OF_OTHERS[1]]
     );
 }

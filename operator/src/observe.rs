@@ -25,7 +25,9 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     member::{description, kinds, rights},
-    requests::{data_requests, inspections, invitations, motions, questions, revocation, timings},
+    requests::{
+        inspections, invitations, motions, questions, revocation, timings, workload_requests,
+    },
     workloads::{definitions::Definitions, readers, sealing::Sealing},
 };
 use crate::{
@@ -126,7 +128,7 @@ pub async fn run(
             &problems.readers
         ))),
         Box::pin(motions::run(cluster, uplink, &local.federations, stop)),
-        stop.run_until_cancelled(Box::pin(data_requests::run(
+        stop.run_until_cancelled(Box::pin(workload_requests::run(
             cluster,
             uplink,
             &local.workloads

@@ -4,9 +4,11 @@
 //! - [`metrics`]: the metrics of the whole operator.
 //! - [`passes`]: what the fences of pods are told.
 //! - [`telemetry`]: the log.
-//! - [`notify`]: failovers as Events, and to a [`webhook`].
+//! - [`notify`]: Events about workloads; failovers and halted rollouts also go to a [`webhook`].
 
 pub mod admin;
+#[cfg(test)]
+mod fixture;
 pub mod metrics;
 mod news;
 pub mod notify;

@@ -25,6 +25,8 @@
 //! | [`remove`] | removes a workload, and stops workloads when the lease ends |
 //! | [`data`] | polls the copies of `spec.data` |
 //! | [`apply`] | applies the objects in waves |
+//! | [`gates`] | tests a new revision, and sends the verdict |
+//! | [`restarts`] | deletes stuck pods, and pods that the owner names |
 //! | [`trial`], [`inspect`] | answer the leader's dry runs, and an owner's requests for pods and logs |
 //! | [`round`] | takes one placement through the steps |
 //! | [`follow`] | marks workloads for a round |
@@ -44,6 +46,7 @@ mod data;
 #[cfg(test)]
 mod fixture;
 mod follow;
+mod gates;
 mod guests;
 mod inputs;
 mod inspect;
@@ -51,6 +54,7 @@ mod ledger;
 mod metrics;
 mod objects;
 mod remove;
+mod restarts;
 mod round;
 mod run;
 mod state;

@@ -33,6 +33,7 @@ mod policy;
 mod profiles;
 mod refused;
 mod reporter;
+mod rollout;
 mod standing;
 mod traffic;
 mod workload;
@@ -40,3 +41,4 @@ mod workloads;
 mod write;
 
 pub use reporter::{Reported, run};
+pub(crate) use rollout::status as rollout_status;

@@ -452,6 +452,7 @@ fn take_census(
     let copies =
         metrics::CopyMetrics::new(Box::new(move || slices.borrow().clone()), clock.clone())?;
     registry.register(Box::new(copies))?;
+    registry.register(Box::new(metrics::RolloutMetrics::new(uplink.slice())?))?;
     let (name, uplink) = (settings.name.clone(), uplink.clone());
     let census = move || {
         let attached = uplink.standing().borrow().attached;

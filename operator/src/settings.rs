@@ -186,9 +186,12 @@ pub struct RunArguments {
     pub dns: dns::DnsArguments,
     #[command(flatten)]
     pub gateway: gateway::GatewaySettings,
-    /// Webhook URL that receives a JSON event for each failover that affects this owner's workloads
+    /// Webhook URL that receives a JSON event for each failover, paused rollout and rollback of this owner's workloads
     #[arg(long, env = "HANSE_NOTIFY_URL", hide_env_values = true)]
     pub notify_url: Option<String>,
+    /// URL of the Prometheus that the gates of rollouts query in this cluster
+    #[arg(long, env = "HANSE_PROMETHEUS_URL", hide_env_values = true, value_parser = http_url)]
+    pub prometheus_url: Option<reqwest::Url>,
     /// Memory limit of this operator in bytes. Voters keep all workloads in memory, and refuse workloads beyond the capacity of a majority
     /// of voters [default: 536870912]
     #[arg(long, env = "HANSE_MEMORY_LIMIT")]
@@ -261,6 +264,8 @@ pub struct Settings {
     pub capacity: CapacityPolicy,
     pub timings: AskedTimings,
     pub notify_url: Option<String>,
+    /// The Prometheus for the gates of rollouts.
+    pub prometheus_url: Option<reqwest::Url>,
     /// How many bytes of memory this operator may use; 0 if that is not known.
     pub memory: u64,
     /// What pods get a fence of; `None` if this host makes none.
@@ -270,6 +275,12 @@ pub struct Settings {
     pub gateway: gateway::GatewaySettings,
     /// The other owners that may host a workload without `placement.owners`; `None` for any.
     pub default_owners: Option<BTreeSet<OwnerName>>,
+}
+
+fn http_url(text: &str) -> Result<reqwest::Url, &'static str> {
+    let url = reqwest::Url::parse(text).ok();
+    url.filter(|url| ["http", "https"].contains(&url.scheme()))
+        .ok_or("expected a URL such as http://prometheus.monitoring:9090")
 }
 
 impl RunArguments {
@@ -297,6 +308,7 @@ impl RunArguments {
             capacity: self.capacity,
             timings: self.timings()?,
             notify_url: self.notify_url.clone(),
+            prometheus_url: self.prometheus_url.clone(),
             memory: self.memory_limit.unwrap_or(0),
             fence: self.fence(),
             isolation: Isolation {

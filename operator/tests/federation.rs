@@ -389,6 +389,7 @@ fn template(name: &str, owner: &str, directory: &TempDir) -> Settings {
         capacity: CapacityPolicy::default(),
         replaces_cluster: None,
         notify_url: None,
+        prometheus_url: None,
         memory: 0,
         fence: None,
         isolation: hanse_core::isolation::Isolation::default(),
@@ -513,7 +514,8 @@ async fn a_member_whose_replica_was_set_aside_votes_from_another_seat() {
     let ledger = ledgers.borrow().clone().unwrap();
     let replicas = Replicas::new(environment().disk, &two.settings.data_dir);
     replicas.give_up(ledger.node(), "a test").await.unwrap();
-    ledger.close().await.unwrap();
+    // The operator closes a stopped replica too, and the second of these calls fails.
+    drop(ledger.close().await);
     let is_another = |it: &Option<Ledger>| it.as_ref().is_some_and(|it| it.node() > ledger.node());
     let opened = timeout(PATIENCE, ledgers.wait_for(is_another)).await;
     drop(opened.unwrap().unwrap());

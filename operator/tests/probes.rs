@@ -60,6 +60,7 @@ fn newcomer(data_dir: &std::path::Path) -> Settings {
         capacity: CapacityPolicy::default(),
         replaces_cluster: None,
         notify_url: None,
+        prometheus_url: None,
         memory: 0,
         fence: None,
         isolation: hanse_core::isolation::Isolation::default(),

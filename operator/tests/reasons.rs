@@ -45,6 +45,7 @@ fn section(title: &str) -> String {
 fn every_reason_of_an_event_is_explained() {
     let mut used = words(&read("src/ops/news.rs"), '"');
     for module in [
+        "src/ops/news/rollout.rs",
         "src/ops/notify.rs",
         "src/observe/workloads/round/copy.rs",
         "src/observe/workloads/renew.rs",
@@ -67,6 +68,7 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
     let mut used = words(&read("src/report/conditions.rs"), '"');
     used.extend(words(&read("src/report/workload.rs"), '"'));
     used.extend(words(&read("src/report/data.rs"), '"'));
+    used.extend(words(&read("src/report/rollout.rs"), '"'));
     for module in [
         "src/observe/workloads/round.rs",
         "src/observe/workloads.rs",

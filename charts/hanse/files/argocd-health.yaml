@@ -28,7 +28,8 @@ data:
     if conditions.Ready == nil or (status.observedGeneration or 0) < (obj.metadata.generation or 0) then
       return {status = "Progressing", message = "waiting for the Hanse operator to observe this generation"}
     end
-    if is("Stalled", "True") then
+    -- A failed gate that pauses a rollout sets Stalled too.
+    if is("Stalled", "True") and conditions.Stalled.reason ~= "Paused" then
       -- Without an eligible member, Ready has the reason of each member.
       local cause = conditions.Stalled.reason == "NoEligibleMember" and "Ready" or "Stalled"
       return {status = "Degraded", message = says(cause)}
@@ -36,7 +37,8 @@ data:
     if conditions.Ready.reason == "Revoked" then
       return {status = "Degraded", message = says("Ready")}
     end
-    if obj.spec ~= nil and obj.spec.suspend then
+    local waits = conditions.Ready.reason == "Paused" or conditions.Ready.reason == "AwaitingApproval"
+    if waits or (obj.spec ~= nil and obj.spec.suspend) then
       return {status = "Suspended", message = says("Ready")}
     end
     if is("Ready", "True") then

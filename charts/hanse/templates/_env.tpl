@@ -68,6 +68,10 @@
 - name: HANSE_HEARTBEAT
   value: {{ . | quote }}
 {{- end }}
+{{- with ((.Values.rollout).prometheus).url }}
+- name: HANSE_PROMETHEUS_URL
+  value: {{ . | quote }}
+{{- end }}
 {{- with .Values.notify.urlSecret }}
 {{- if .name }}
 - name: HANSE_NOTIFY_URL

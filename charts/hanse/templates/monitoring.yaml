@@ -113,6 +113,17 @@ spec:
               A failover of {{ "{{ $labels.workload }}" }} would wait for you, or lose more than its maxLoss. Its condition Protected
               names the cause, and hanse_data_lag_seconds has the lag of each copy.
             {{- include "hanse.runbook" (list .runbookUrl "data-not-protected") | nindent 12 }}
+        - alert: HanseRolloutFailed
+          expr: hanse_rollout_failed > 0
+          for: 1m
+          labels:
+            severity: warning
+          annotations:
+            summary: A failure has paused a rollout or rolled it back.
+            description: >-
+              The newest revision of {{ "{{ $labels.workload }}" }} reaches no further host. `kubectl hanse rollout status` names the
+              failing gate and its value, or the lost host.
+            {{- include "hanse.runbook" (list .runbookUrl "rollout-failed") | nindent 12 }}
 {{- end }}
 {{- end }}
 {{- with .Values.metrics.grafanaDashboard }}

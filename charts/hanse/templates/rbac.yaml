@@ -143,6 +143,10 @@ rules:
   - apiGroups: [""]
     resources: [pods/log]
     verbs: [get]
+  # To replace a pod that is stuck on an old template, and for `kubectl hanse restart`.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [delete]
   {{- if .Values.rbac.operators }}
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [rolebindings, roles]

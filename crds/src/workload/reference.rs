@@ -13,6 +13,11 @@ pub struct Reference {
     /// The name of the object, here and in every host.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
+
+    /// With `spec.rollout`: whether a new value reaches all hosts at once, restarts no pod and is never rolled back. Use it for rotated
+    /// credentials.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub immediate: bool,
 }
 
 /// The kinds that a workload can refer to.

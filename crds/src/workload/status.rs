@@ -6,7 +6,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{data::DataStatus, traffic::TrafficStatus};
+use super::{data::DataStatus, rollout::RolloutStatus, traffic::TrafficStatus};
 use crate::{
     condition::Condition,
     schema::{self, DNS_LABEL, MAX_SAFE_INTEGER, REASON},
@@ -41,6 +41,9 @@ pub struct FederatedWorkloadStatus {
     /// State of the primary and its data copies. Set only with `spec.data`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<DataStatus>,
+    /// State of the rollout, with each host's revision. Set only with `spec.rollout`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<RolloutStatus>,
     /// Total number of desired replicas across all members.
     #[serde(default)]
     #[schemars(range(min = 0, max = 100_000_000))]

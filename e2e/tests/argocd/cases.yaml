@@ -34,6 +34,17 @@ FederatedWorkload:
   - suspend: true
     conditions: [[Synced, "False", DeletedElsewhere, deleted in riga]]
     health: "Progressing: deleted in riga"
+  - conditions: [[Ready, "False", RollingOut, riga soaks], [Stalled, "False", NotStalled, ""]]
+    health: "Progressing: riga soaks"
+  - conditions: [&approval [Ready, "False", AwaitingApproval, stage 2 waits], [Stalled, "False", NotStalled, ""]]
+    health: "Suspended: stage 2 waits"
+  - {conditions: [*approval, *stalled], health: "Degraded: riga refuses"}
+  - conditions: [[Ready, "False", Paused, its owner asked], [Stalled, "False", NotStalled, ""]]
+    health: "Suspended: its owner asked"
+  - conditions: [[Ready, "False", Paused, 3 restarts], [Stalled, "True", Paused, 3 restarts]]
+    health: "Suspended: 3 restarts"
+  - conditions: [[Ready, "False", RolledBack, 3 restarts], [Stalled, "True", RolledBack, 3 restarts]]
+    health: "Degraded: 3 restarts"
 HostingPolicy:
   - {health: *waiting}
   - {conditions: [[Limited, "False", LimitsOpen, open], &published [Published, "True", InLedger, used]], health: "Healthy: used"}

@@ -75,6 +75,19 @@ tests:
       - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="HanseDataNotProtected", severity="warning"}', value: 1}]}
       - {expr: *firing, eval_time: 12m, exp_samples: []}
 
+  - name: one rollout fails and is retried, and another waits for its approval
+    interval: 1m
+    input_series:
+      - {series: 'hanse_attached{namespace="hanse-system", pod="hanse-0"}', values: 1x20}
+      - {series: 'hanse_rollout_failed{namespace="hanse-system", pod="hanse-0", workload="shop/web"}', values: 0 1 1 0x17}
+      - {series: 'hanse_rollout_failed{namespace="hanse-system", pod="hanse-0", workload="shop/api"}', values: 0x20}
+      - {series: 'hanse_rollout_phase{namespace="hanse-system", pod="hanse-0", workload="shop/api", phase="AwaitingApproval"}', values: 1x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: []}
+      - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="HanseRolloutFailed", severity="warning"}', value: 1}]}
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+      - {expr: *firing, eval_time: 20m, exp_samples: []}
+
   - name: a standby exports the same series, and its view is out of date
     interval: 1m
     input_series:

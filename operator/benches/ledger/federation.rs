@@ -170,6 +170,7 @@ fn settings(name: &str, entry: Entry, votes: Votes, directory: &Path) -> Result<
         capacity: CapacityPolicy::default(),
         replaces_cluster: None,
         notify_url: None,
+        prometheus_url: None,
         memory: 0,
         fence: None,
         isolation: hanse_core::isolation::Isolation::default(),

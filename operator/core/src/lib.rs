@@ -37,7 +37,7 @@ pub use ledger::{
 pub use liveness::{active, election, fence, lease, suspicion};
 pub use model::{
     capacity, data, description, domain, grant, health, isolation, jurisdiction, price, reason,
-    report, rights, selector, traffic, workload, zone,
+    report, rights, rollout, selector, traffic, workload, zone,
 };
 pub use proof::{backup, checkpoint, known_owners, statement};
 pub use query::{checkup, inquiry, inspection, trial};

@@ -12,6 +12,7 @@ pub mod price;
 pub mod reason;
 pub mod report;
 pub mod rights;
+pub mod rollout;
 pub mod selector;
 pub mod traffic;
 pub mod workload;

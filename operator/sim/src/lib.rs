@@ -13,6 +13,7 @@
 //! - [`process`]: an operator's runtime and clock. [`network`], [`disk`], [`api`]: what it is given in place of a machine and a cluster.
 //! - [`member`], [`clients`], [`adversary`]: what runs on it. [`cluster`]: what acts on an API server beside an operator.
 //! - [`hostile`]: an owner that lies as a member, as a voter and as the leader.
+//! - [`rollout`]: a staged rollout, a leader's lies about it, and the check of each host's revision.
 //! - [`data`]: workloads with volumes, and the checks of their writes.
 //! - [`scene`], [`history`], [`oracle`], [`rest`], [`keys`]: what is seen from outside, and whether it may be.
 
@@ -32,6 +33,7 @@ pub mod network;
 pub mod oracle;
 pub mod process;
 pub mod rest;
+pub mod rollout;
 pub mod scene;
 pub mod seeded;
 pub mod simulation;

@@ -80,14 +80,17 @@ impl SimulatedMember {
         }
     }
 
-    /// Attacks or defends, in a simulation with a hostile owner.
+    /// Attacks or defends, in a simulation with a hostile owner and without a rollout.
     async fn take_sides(
         &self,
         uplink: &Uplink,
         ledger: watch::Receiver<Option<Ledger>>,
         credentials: Arc<Credentials>,
     ) {
-        if self.scene.with(|seen| seen.siege.is_none()) {
+        if self
+            .scene
+            .with(|seen| seen.siege.is_none() || seen.rollout.is_some())
+        {
             return;
         }
         hostile::furnish(self).await;

@@ -51,6 +51,9 @@ struct Arguments {
     /// One member is slow or dead, and no other member may lose its lease.
     #[arg(long, conflicts_with_all = ["hostile", "data"])]
     gray: bool,
+    /// The leader lies about the revisions of a staged rollout.
+    #[arg(long, conflicts_with_all = ["hostile", "data", "gray"])]
+    rollout: bool,
     /// Ends with the first that fails.
     #[arg(long)]
     first: bool,
@@ -75,6 +78,7 @@ fn mutation(text: &str) -> Result<Mutation, String> {
         &Mutation::OF_TRUST,
         &Mutation::OF_HOSTING,
         &Mutation::OF_SLOWNESS,
+        &Mutation::OF_ROLLOUTS,
     ]
     .concat();
     let known: Vec<_> = all.iter().map(|known| format!("{known:?}")).collect();
@@ -109,6 +113,8 @@ fn main() -> ExitCode {
                         simulation::run_with_data
                     } else if arguments.gray {
                         simulation::run_gray
+                    } else if arguments.rollout {
+                        simulation::run_rollout
                     } else {
                         simulation::run
                     };
@@ -149,6 +155,7 @@ struct Counted {
     asked: usize,
     faults: usize,
     promotions: usize,
+    lies: usize,
     /// The sum of their traces, which does not depend on the order in which they ended.
     trace: u64,
 }
@@ -167,6 +174,7 @@ impl Counted {
                 self.asked += report.asked;
                 self.faults += report.faults;
                 self.promotions += report.promotions;
+                self.lies += report.lies;
                 self.trace = self.trace.wrapping_add(report.trace);
             }
         }
@@ -186,10 +194,14 @@ impl fmt::Display for Counted {
             asked,
             faults,
             promotions,
+            lies,
             trace,
         } = self;
         if *promotions > 0 {
             write!(f, "{promotions} promotions; ")?;
+        }
+        if *lies > 0 {
+            write!(f, "{lies} lies; ")?;
         }
         write!(
             f,

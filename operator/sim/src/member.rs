@@ -272,6 +272,7 @@ impl SimulatedMember {
             capacity: CapacityPolicy::default(),
             replaces_cluster: None,
             notify_url: None,
+            prometheus_url: None,
             memory: 0,
             fence: (has_data || is_siege).then(|| FenceImage {
                 image: "hanse".to_owned(),

@@ -58,6 +58,8 @@ pub struct Seen {
     pub heir: Option<String>,
     /// The state of a simulation with a hostile owner.
     pub siege: Option<Siege>,
+    /// The lies of a simulation with a rollout.
+    pub rollout: Option<RolloutLies>,
     /// The volumes of a simulation with data.
     pub volumes: Option<Volumes>,
     /// Whether it is a simulation of a gray failure.
@@ -104,6 +106,26 @@ pub enum Lie {
     Rollback,
     /// A retired key is still current, and has signed a workload.
     RetiredKey,
+}
+
+/// The lies of a simulation with a rollout.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct RolloutLies {
+    /// The lie that the leader tells now.
+    pub current: Option<RolloutLie>,
+    /// The placements that it has falsified in slices.
+    pub told: usize,
+}
+
+/// The ways in which a leader changes the revision of a placement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RolloutLie {
+    /// Every host has to run the newest revision.
+    Promotion,
+    /// No placement names a revision.
+    Omission,
+    /// Every host has to run the stable revision.
+    Reversal,
 }
 
 impl Scene {

@@ -3,6 +3,7 @@
 mod gray;
 mod happen;
 mod siege;
+mod staging;
 mod succession;
 
 use std::{cell::Cell, collections::BTreeMap, sync::LazyLock, time::Duration};
@@ -23,8 +24,8 @@ use crate::{
     member::{SimulatedMember, members, wall_clock},
     oracle::{Oracle, all_are_told_the_truth, one_acts, one_copy_each},
     process::Process,
-    rest,
-    scene::{Scene, Siege},
+    rest, rollout,
+    scene::{RolloutLies, Scene, Siege},
     seeded::Seeded,
     volumes::Volumes,
     world::set_elapsed,
@@ -60,6 +61,8 @@ pub struct Report {
     pub faults: usize,
     /// How often a workload with data wrote under a new epoch.
     pub promotions: usize,
+    /// How many placements a leader sent with a false revision.
+    pub lies: usize,
     /// A digest of everything that every replica was seen to do.
     pub trace: u64,
 }
@@ -105,6 +108,18 @@ pub fn run_with_data(seed: u64, mutation: Option<Mutation>) -> Result<Report, Fa
 pub fn run_hostile(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
     let scene = Scene::default();
     scene.with(|seen| (seen.calm, seen.siege) = (true, Some(Siege::default())));
+    let outcome = simulate(seed, mutation, scene);
+    mutation::set_liar(None);
+    outcome
+}
+
+/// One staged rollout under a lying leader, among the members of [`run_hostile`].
+pub fn run_rollout(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
+    let scene = Scene::default();
+    scene.with(|seen| {
+        (seen.calm, seen.siege) = (true, Some(Siege::default()));
+        seen.rollout = Some(RolloutLies::default());
+    });
     let outcome = simulate(seed, mutation, scene);
     mutation::set_liar(None);
     outcome
@@ -185,6 +200,9 @@ impl Simulation<'_> {
             if scene.with(|seen| seen.volumes.is_some()) {
                 member.api.with(data::install_gateway);
             }
+            if scene.with(|seen| seen.rollout.is_some()) {
+                member.api.with(rollout::serve_owners_of_pods);
+            }
             scene.with(|seen| seen.clusters.insert(member.name.clone(), cluster));
             let both = [Some(member.clone()), member.standby(seed, files.path())];
             let both: Vec<_> = both.into_iter().flatten().collect();
@@ -214,6 +232,9 @@ impl Simulation<'_> {
     }
 
     fn run(&mut self) -> Result<(), String> {
+        if self.scene.with(|seen| seen.rollout.is_some()) {
+            return self.roll_out();
+        }
         if self.scene.with(|seen| seen.siege.is_some()) {
             return self.withstand();
         }
@@ -383,6 +404,7 @@ impl Simulation<'_> {
             promotions: self
                 .scene
                 .with(|seen| seen.volumes.as_ref().map_or(0, Volumes::moves)),
+            lies: self.lies_told(),
             trace: trace.as_slice().get_u64(),
         }
     }

@@ -93,6 +93,7 @@ const fn violations(guard: Mutation) -> &'static [&'static str] {
         Mutation::CheckStray => &["can block the failover", "is certified as a host"],
         Mutation::CheckVersion => &["an older version"],
         Mutation::CheckRetired => &["runs a forged workload"],
+        Mutation::CheckRevision => &["without an assignment"],
         Mutation::ReplaceSlowLeader => &["is healthy and has lost its lease"],
         Mutation::ExcuseRelayed => &["is healthy and is suspected"],
     }
@@ -186,6 +187,27 @@ fn a_hostile_owner_fails_in_five_hundred_seeds() {
 fn without_a_guard_a_hostile_owner_succeeds_within_five_hundred_seeds() {
     for guard in Mutation::OF_TRUST.into_iter().chain(Mutation::OF_HOSTING) {
         assert_is_needed(guard, &["--hostile"], 0..500);
+    }
+}
+
+#[test]
+fn a_lying_leader_switches_no_host_to_another_revision() {
+    let (passed, said) = simulate(&["--rollout", "--seeds", "0..4"]);
+    assert!(passed && said.contains(" lies; "), "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run simulations` runs it"]
+fn a_rollout_withstands_a_lying_leader_in_a_hundred_seeds() {
+    let (passed, said) = simulate(&["--rollout", "--seeds", "4..100"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run simulations` runs it"]
+fn without_a_guard_a_leader_switches_a_revision_within_twenty_seeds() {
+    for guard in Mutation::OF_ROLLOUTS {
+        assert_is_needed(guard, &["--rollout"], 0..20);
     }
 }
 

@@ -1,6 +1,9 @@
 //! What every module that talks to the local API server shares.
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use hanse_core::{
     id::{MemberName, OwnerName, WorkloadKey},
@@ -42,6 +45,10 @@ pub struct Cluster {
     pub(crate) backlog: Backlog,
     /// The workloads with a Service that the gateway does not reach from here, each with the cause.
     pub(crate) unreachable: watch::Sender<BTreeMap<WorkloadKey, String>>,
+    /// The workloads whose revision has failed a gate here. The gateway declines their callers.
+    pub(crate) withdrawn: watch::Sender<BTreeSet<WorkloadKey>>,
+    /// The Prometheus for the gates of rollouts.
+    pub(crate) prometheus: Option<reqwest::Url>,
 }
 
 impl Cluster {

@@ -101,5 +101,6 @@ pub(crate) fn owned(hosts: BTreeMap<MemberName, HostStanding>) -> OwnedWorkload 
         diagnosis: Diagnosis::default(),
         shortage: None,
         lineage: None,
+        rollout: None,
     }
 }

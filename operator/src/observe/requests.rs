@@ -2,7 +2,7 @@
 //!
 //! | module | watches | proposes |
 //! |---|---|---|
-//! | [`data_requests`] | `FederatedWorkload`s with the annotation `hanse.dev/data-request` | `DecideData` |
+//! | [`workload_requests`] | `FederatedWorkload`s with the annotation `hanse.dev/data-request` or `hanse.dev/rollout` | `DecideData`, `Steer` |
 //! | [`revocation`] | other clusters' `Member`s with the annotation `hanse.dev/revoke` | `Revoke` |
 //! | [`motions`] | this cluster's `Federation` with a vote in an annotation | `Support`, `Withdraw` |
 //! | [`timings`] | this cluster's `Federation` with the annotation `hanse.dev/timings` | `SetTimings` |
@@ -11,10 +11,10 @@
 //! | [`inspections`] | `Inspection`s through which the CLI reads pods and logs in hosts | nothing |
 
 mod checkup;
-pub(super) mod data_requests;
 pub(super) mod inspections;
 pub(super) mod invitations;
 pub(super) mod motions;
 pub(super) mod questions;
 pub(super) mod revocation;
 pub(super) mod timings;
+pub(super) mod workload_requests;

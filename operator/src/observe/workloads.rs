@@ -331,8 +331,9 @@ impl Observer<'_> {
         let key = round.key;
         let spec = written.and_then(|written| written.spec.as_ref().ok());
         let applied = round.object.filter(|object| gitops::is_enabled(object));
-        let is_stored_otherwise =
-            spec.is_some_and(|spec| spec.has_secrets() || spec.main_workload(key).is_some());
+        let is_stored_otherwise = spec.is_some_and(|spec| {
+            spec.has_secrets() || spec.rollout.is_some() || spec.main_workload(key).is_some()
+        });
         Facts {
             object: written,
             memory,

@@ -9,15 +9,18 @@
 //! | realizing | histogram | as it happens, in `realize` |
 //!
 //! Every [`Registry`] is passed as a value; there is no global one, so several operators can run in one process. Labels
-//! are bounded: their values come from enums, never from error texts. Only the gauges about copies of data name workloads.
+//! are bounded: their values come from enums, never from error texts. Only the gauges about copies of data and about
+//! rollouts name workloads.
 
 use prometheus::{IntGaugeVec, Opts, Registry};
 
 mod census;
 mod copies;
+mod rollouts;
 
 pub use census::{Census, LeaseCounts, PlacementCounts};
 pub use copies::CopyMetrics;
+pub(crate) use rollouts::RolloutMetrics;
 
 /// Declares the families of this module on `registry`. `census` is called at each scrape and must not block.
 pub fn register(

@@ -11,7 +11,10 @@
 //! | `Failed` | one of its objects cannot become healthy |
 //! | `HeldUp` | not all of it has a place, or an object cannot be removed |
 //!
-//! A failover is [`notify`](super::notify)'s. An Event says that something changed; how it stands now is in the status.
+//! [`rollout`] has the Events of a rollout. A failover is [`notify`](super::notify)'s. An Event says that something changed; how it stands
+//! now is in the status.
+
+pub(super) mod rollout;
 
 use hanse_core::{
     id::{MemberName, OwnerName, WorkloadKey},
@@ -52,6 +55,7 @@ pub(super) fn news(
     let mut news = Vec::new();
     for (key, workload) in changed.filter(|(_, workload)| publishes(workload)) {
         let old = before.workload(key);
+        news.extend(rollout::news(key, old, workload));
         news.extend(placing(key, old, workload));
         news.extend(of_hosts(key, old, workload));
         news.extend(held_up(key, old, workload));

@@ -1,5 +1,5 @@
-//! Notifies this owner of what happens to its workloads: Kubernetes Events, and of failovers also a JSON event to
-//! `--notify-url`.
+//! Notifies this owner of what happens to its workloads: Kubernetes Events, and of failovers and halted rollouts also a JSON
+//! event to `--notify-url`.
 //!
 //! The input is the slice. A workload has failed over if a new row of it has the reason that another member was lost.
 //! One member of the owner notifies: the home, or, while the home's lease is not held, the member with the lowest name
@@ -29,7 +29,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::{
-    news::{MOST, News, news, publisher},
+    news::{
+        MOST, News, news, publisher,
+        rollout::{PAUSED, ROLLED_BACK},
+    },
     webhook::Webhook,
 };
 use crate::{
@@ -57,6 +60,51 @@ struct Failover {
     placements: Vec<(String, u32)>,
 }
 
+/// A rollout that was paused or rolled back, as it is sent to the webhook.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+struct Halt {
+    event: &'static str,
+    workload: WorkloadKey,
+    /// The index of the first slice that showed it.
+    epoch: Epoch,
+    reason: String,
+}
+
+impl Halt {
+    /// `None` for any other Event.
+    fn of(news: &News, epoch: Epoch) -> Option<Self> {
+        let event = match news.reason {
+            PAUSED => "paused",
+            ROLLED_BACK => "rolledBack",
+            _ => return None,
+        };
+        Some(Self {
+            event,
+            workload: news.workload.clone(),
+            epoch,
+            reason: news.note.clone(),
+        })
+    }
+}
+
+/// The body of one call of the webhook.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Call {
+    Failover(Failover),
+    Halt(Halt),
+}
+
+impl Call {
+    /// The header `webhook-id`. One entry of the ledger can cause both a failover and a pause.
+    fn id(&self) -> String {
+        match self {
+            Self::Failover(failover) => format!("{}-{}", failover.workload.id(), failover.epoch),
+            Self::Halt(halt) => format!("{}-{}-{}", halt.workload.id(), halt.epoch, halt.event),
+        }
+    }
+}
+
 fn as_text<S: Serializer>(reason: &Reason, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(reason)
 }
@@ -75,14 +123,13 @@ pub async fn run(
 }
 
 async fn follow(cluster: &Cluster, uplink: &Uplink, local: &Local, webhook: Option<Webhook>) {
-    let calls: Queue<Failover> = Queue::new("calls of --notify-url");
+    let calls: Queue<Call> = Queue::new("calls of --notify-url");
     let events: Queue<Told> = Queue::new("events for the API server");
     let calling = async {
         loop {
-            let failover = calls.next().await;
-            let id = format!("{}-{}", failover.workload.id(), failover.epoch);
+            let call = calls.next().await;
             if let Some(webhook) = &webhook {
-                webhook.send(&id, &failover).await;
+                webhook.send(&call.id(), &call).await;
             }
         }
     };
@@ -102,7 +149,7 @@ async fn follow(cluster: &Cluster, uplink: &Uplink, local: &Local, webhook: Opti
 }
 
 /// Finds out what to say, until the uplink is gone.
-async fn look(cluster: &Cluster, uplink: &Uplink, calls: &Queue<Failover>, events: &Queue<Told>) {
+async fn look(cluster: &Cluster, uplink: &Uplink, calls: &Queue<Call>, events: &Queue<Told>) {
     let mut slices = uplink.slice();
     let mut last: Option<Arc<Slice>> = None;
     while slices.changed().await.is_ok() {
@@ -115,6 +162,9 @@ async fn look(cluster: &Cluster, uplink: &Uplink, calls: &Queue<Failover>, event
                 info!(workload = %failover.workload, reason = %failover.reason, "failed over");
             }
             let news = news(last, &slice, &cluster.member, &cluster.owner);
+            let epoch = Epoch(slice.federation.index);
+            let halts = news.iter().filter_map(|event| Halt::of(event, epoch));
+            let halts: Vec<_> = halts.map(Call::Halt).collect();
             let told = failovers.iter().map(Told::of_failover);
             let told: Vec<_> = told.chain(news.into_iter().map(Told::of_news)).collect();
             if let Some(more) = told.len().checked_sub(MOST).filter(|more| *more > 0) {
@@ -124,7 +174,9 @@ async fn look(cluster: &Cluster, uplink: &Uplink, calls: &Queue<Failover>, event
                 );
             }
             told.into_iter().take(MOST).for_each(|it| events.push(it));
-            failovers.into_iter().for_each(|it| calls.push(it));
+            for call in failovers.into_iter().map(Call::Failover).chain(halts) {
+                calls.push(call);
+            }
         }
         last = Some(slice);
     }
@@ -451,6 +503,24 @@ mod tests {
             recorder_of(&number.to_string());
         }
         assert_eq!(recorder_of("a: no room"), 3 + MOST);
+    }
+
+    #[test]
+    fn the_webhook_gets_a_rollback_and_no_opened_stage() {
+        let event = |reason| News {
+            workload: "acme/shop/web".parse().unwrap(),
+            reason,
+            is_warning: true,
+            note: "a: 3 restarts".to_owned(),
+            is_decision: true,
+            member: None,
+        };
+        assert_eq!(Halt::of(&event("StageOpened"), Epoch(20)), None);
+        let call = Call::Halt(Halt::of(&event(ROLLED_BACK), Epoch(20)).unwrap());
+        assert_eq!(
+            serde_json::to_string(&call).unwrap(),
+            r#"{"event":"rolledBack","workload":"acme/shop/web","epoch":20,"reason":"a: 3 restarts"}"#
+        );
     }
 
     #[test]

@@ -111,6 +111,8 @@ mod tests {
                 home: "acme-1".parse().unwrap(),
                 completed: BTreeMap::new(),
                 failed: BTreeMap::new(),
+                rollout: None,
+                restarts: None,
                 role: None,
                 orders: hanse_core::data::Orders::default(),
             };

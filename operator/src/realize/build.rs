@@ -172,6 +172,7 @@ fn built_object(
     }
     defaults::add_limits(&mut object, &id.group_kind(), &verified.consent().limits);
     pause_keda(&mut object, verified, manifest);
+    mark_restarts(&mut object, verified, manifest);
     set_part(&mut object, verified, manifest);
     if let Some(fence) = verified.fence() {
         let grace = verified.spec().grace_seconds();
@@ -271,6 +272,32 @@ fn set_count(
         replicas,
         is_partial,
     })
+}
+
+/// Changes a pod template after a restart by the owner, and after a revision that changed the settings of its pods.
+fn mark_restarts(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) {
+    let restarts = verified.placement().restarts.as_ref();
+    let restarted = restarts.and_then(|restarts| restarts.all);
+    let settings = verified.spec().settings_revision(&manifest.id());
+    let marks = [
+        (
+            names::RESTARTED_ANNOTATION,
+            restarted.map(|epoch| epoch.to_string()),
+        ),
+        (
+            names::SETTINGS_ANNOTATION,
+            settings.map(|revision| revision.to_string()),
+        ),
+    ];
+    let template = object.pointer_mut("/spec/template/metadata");
+    let Some(metadata) = template.filter(|_| manifest.rolls_pods()) else {
+        return;
+    };
+    for (name, value) in marks {
+        if let Some(value) = value {
+            entry(metadata, "annotations").insert(name.into(), json!(value));
+        }
+    }
 }
 
 /// Takes out the fields that only the host's controllers write. If Hanse reverted them, the controllers would write them again, without end.

@@ -51,6 +51,8 @@ impl Case {
             home: "acme-1".parse().unwrap(),
             completed: BTreeMap::new(),
             failed: BTreeMap::new(),
+            rollout: None,
+            restarts: None,
         };
         let granted = Grant {
             grantee: Grantee::Any,

@@ -87,6 +87,23 @@ impl Inputs<'_> {
         certified.is_ok()
     }
 
+    /// Whether the host's revision needs no certificate, or has it. A verdict can overtake an honest leader's slice, so `false` is no refusal.
+    pub(super) async fn may_apply_revision(&self, verified: &Verified<'_>) -> bool {
+        let Some(assignment) = verified.uncertified_assignment() else {
+            return true;
+        };
+        let statement = Statement::Revision {
+            workload: verified.key().clone(),
+            host: self.cluster.member.clone(),
+            assignment,
+        };
+        let certified = self.ledger.uplink.certify(statement).await;
+        if let Err(why) = &certified {
+            debug!(workload = %verified.key(), %why, "a revision waits until it is certified");
+        }
+        certified.is_ok()
+    }
+
     /// Lowers the applied epoch to `epoch` if most voters confirm it: an earlier leader made the higher epoch up. `false` without an answer.
     pub(super) async fn undo_forged_epoch(
         &self,

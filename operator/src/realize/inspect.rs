@@ -1,6 +1,5 @@
 //! Answers another member's request for the pods, Events or logs of a workload here. The host itself checks the asker and the grant.
 
-mod listing;
 mod logs;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -14,10 +13,9 @@ use hanse_core::{
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use self::listing::Scope;
 use super::{
     ledger::Ledger,
-    objects::{inventories::Inventories, live::Live},
+    objects::{inventories::Inventories, live::Live, scope::Scope},
 };
 use crate::{
     authors::Authors,
@@ -145,14 +143,7 @@ impl Inspector<'_> {
     }
 
     async fn read(&self, request: &Request) -> Result<Response, CallError> {
-        let key = &request.workload;
-        let objects: Vec<_> = self
-            .inventories
-            .marked(key)
-            .into_iter()
-            .filter(|(id, _)| self.live.is_of(id, key))
-            .filter_map(|(id, _)| self.live.get(&id))
-            .collect();
+        let objects = self.inventories.live_objects(&request.workload, self.live);
         let scope = Scope::read(&self.cluster.client, &objects).await?;
         Ok(match &request.query {
             Query::Pods => scope.pod_rows(),

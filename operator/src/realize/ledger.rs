@@ -86,8 +86,8 @@ impl Ledger<'_> {
         }
     }
 
-    /// Proposes that tasks have completed or failed. Returns whether the ledger answered.
-    pub(super) async fn confirm_ended(self, command: Command) -> bool {
+    /// Proposes the end of tasks, or a verdict. Returns whether the ledger answered.
+    pub(super) async fn confirm(self, command: Command) -> bool {
         let is_attached = self.uplink.standing().borrow().attached;
         is_attached
             && timeout(CONFIRM_WITHIN, self.uplink.propose(command))

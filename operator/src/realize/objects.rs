@@ -2,7 +2,7 @@
 //!
 //! - [`id`], [`marks`], [`owned`], [`injected`]: an object's identity, Hanse's marks on it, and the managers of its fields.
 //! - [`inventory`], [`inventories`]: the stored list of each workload's objects. [`marked`] finds the objects of a lost inventory.
-//! - [`live`], [`autoscalers`], [`pod_lists`], [`waits`]: the watches and caches.
+//! - [`live`], [`autoscalers`], [`pod_lists`], [`waits`]: the watches and caches. [`scope`] finds a workload's pods.
 //! - [`stop`] stops an object, [`claims`] protects its volumes, and [`used`] finds the reasons against its deletion.
 //! - [`applier`]: the `ServiceAccount` with whose rights the objects are written.
 
@@ -18,6 +18,7 @@ pub(super) mod marked;
 pub(super) mod marks;
 pub(super) mod owned;
 pub(super) mod pod_lists;
+pub(super) mod scope;
 pub(super) mod stop;
 pub(super) mod used;
 pub(super) mod waits;
@@ -31,7 +32,7 @@ use hanse_core::{
 use hanse_crds::names;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
-    Api, Client,
+    Api, Client, Resource as _,
     api::{
         ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PropagationPolicy,
     },
@@ -402,6 +403,25 @@ impl Objects {
         };
         let api = self.of_kind(&kind, &id.namespace);
         optional(api.patch(&id.name, &merging(), patch))
+            .await
+            .map(drop)
+    }
+
+    /// Deletes exactly this pod.
+    pub(crate) async fn delete_pod(&self, pod: &Value, actor: Actor) -> Result<(), CallError> {
+        let field = |name: &str| pod["metadata"][name].as_str().unwrap_or_default();
+        let parameters = DeleteParams::default().preconditions(kube::api::Preconditions {
+            uid: Some(field("uid").to_owned()),
+            resource_version: None,
+        });
+        let pods = Request::new(Pod::url_path(&(), Some(field("namespace"))));
+        let mut request = pods
+            .delete(field("name"), &parameters)
+            .map_err(bad_request)?;
+        if actor == Actor::Applier {
+            impersonate(request.headers_mut(), field("namespace")).map_err(bad_request)?;
+        }
+        optional(self.client.request::<Value>(request))
             .await
             .map(drop)
     }

@@ -165,7 +165,7 @@ impl Remover<'_> {
             || !self.knows_deletions()
             || self
                 .ledger
-                .confirm_ended(Command::Complete {
+                .confirm(Command::Complete {
                     workload: key.clone(),
                     objects,
                 })

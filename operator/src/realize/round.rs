@@ -9,6 +9,7 @@ use hanse_core::{
     id::WorkloadKey,
     slice::{AssignedPlacement, Slice},
 };
+use tracing::warn;
 
 use super::{
     apply::Host,
@@ -18,13 +19,15 @@ use super::{
     },
     bundles::Bundles,
     data::Copies,
+    gates::Gates,
     guests::{Guests, admission::Unadmitted},
     inputs::Inputs,
     ledger::{LOOK_AGAIN, Ledger},
     objects::{inventories::Inventories, inventory::Inventory, live::Live},
     remove::Remover,
+    restarts::{Restarts, ordered_objects},
     state::{Workloads, copy::Target, exposure::RESOLVE_EVERY},
-    status::Reporter,
+    status::{Reporter, findings::WATCH_FAILED},
 };
 use crate::{cluster::agenda::Next, seal::SealError};
 
@@ -40,6 +43,8 @@ pub(super) struct Rounds<'a> {
     pub(super) guests: &'a Guests<'a>,
     pub(super) host: &'a Host<'a>,
     pub(super) copies: &'a Copies<'a>,
+    pub(super) gates: &'a Gates<'a>,
+    pub(super) restarts: &'a Restarts<'a>,
     pub(super) remover: &'a Remover<'a>,
     pub(super) bundles: &'a Bundles<'a>,
     pub(super) reporter: &'a Reporter<'a>,
@@ -106,19 +111,22 @@ impl Rounds<'_> {
         key: &WorkloadKey,
         placement: &AssignedPlacement,
     ) -> Next {
+        self.gates.note_failure(key, placement);
         let verified = match self.admit(slice, key, placement).await {
             Ok(verified) => verified,
             Err(next) => return next,
         };
         self.workloads.learn_rules(&verified);
         self.workloads.learn_routes(&verified);
+        Box::pin(self.gates.learn(&verified)).await;
         let tasks = tasks::of(&verified);
+        let ordered = ordered_objects(&verified);
         let warning = stale_addresses(&verified);
         let copy_target = Target::of(&verified);
 
         let mut built = build(verified);
         self.copies.free_the_node(&mut built).await;
-        let findings = self.host.apply(built).await;
+        let findings = Box::pin(self.host.apply(built)).await;
 
         self.workloads.learn_copy(key, copy_target);
         let resolves = self.workloads.resolve_targets(key, self.live).await;
@@ -127,17 +135,23 @@ impl Rounds<'_> {
             .applied(key, placement, &findings, warning)
             .await;
         self.bundles.wake_main(key);
+        let may_get_stuck = Box::pin(self.restarts.replace_stuck(key, &ordered)).await;
 
         for command in tasks::newly_ended(self.live, key, placement, &tasks) {
-            if !self.ledger.confirm_ended(command).await {
+            if !self.ledger.confirm(command).await {
                 return Next::Retry;
             }
         }
         if let (Some(Role::Source), Some(removal)) = (placement.role, slice.removals.get(key)) {
             return self.copies.confirm_demotion(key, *removal).await;
         }
+        if let Err(error) = Box::pin(self.restarts.restart_named(key, placement)).await {
+            warn!(workload = %key, %error, "cannot restart a pod");
+            return Next::Retry;
+        }
         match findings.next(checks_pods) {
             Next::After(wait) if checks_pods => Next::After(wait + self.reporter.crowding()),
+            Next::Done if may_get_stuck => Next::After(WATCH_FAILED),
             Next::Done if resolves => Next::After(RESOLVE_EVERY),
             Next::After(wait) if resolves => Next::After(wait.min(RESOLVE_EVERY)),
             next => next,
@@ -167,13 +181,16 @@ impl Rounds<'_> {
             .ok_or(Next::Retry)?;
         let mut verified =
             verify(dereferenced).map_err(|refusal| self.refuse(key, placement, &refusal))?;
-        if !self.inputs.may_apply_version(slice, &verified).await {
+        if !self.inputs.may_apply_version(slice, &verified).await
+            || !self.inputs.may_apply_revision(&verified).await
+        {
             return Err(Next::Retry);
         }
         if verified.stops_with_lease() && !self.ledger.holds_lease() {
             return Err(self.await_lease(key, placement));
         }
         if let Err(refusal) = self.guests.admit(&mut verified) {
+            self.gates.learn_refused(key, placement);
             self.reporter.refused(key, placement, &refusal.to_string());
             return Err(match refusal {
                 Unadmitted::OverLimit(_) => Next::After(COUNT_AGAIN),
@@ -185,6 +202,7 @@ impl Rounds<'_> {
 
     /// Reports a placement that failed its verification.
     fn refuse(&self, key: &WorkloadKey, placement: &AssignedPlacement, refusal: &Refusal) -> Next {
+        self.gates.learn_refused(key, placement);
         self.reporter.refused(key, placement, &refusal.to_string());
         // A key or a certificate may come without a change of the placement.
         let may_pass = matches!(

@@ -1,5 +1,7 @@
 //! Connects the jobs of a host, and runs them.
 
+use std::sync::OnceLock;
+
 use futures::FutureExt as _;
 use hanse_core::id::WorkloadKey;
 use parking_lot::Mutex;
@@ -10,6 +12,7 @@ use super::{
     bundles::Bundles,
     data::Copies,
     follow::Triggers,
+    gates::Gates,
     guests::{Guests, namespace::Namespaces},
     inputs::Inputs,
     inspect::Inspector,
@@ -20,6 +23,7 @@ use super::{
         pod_lists::PodLists, waits::Waits,
     },
     remove::{Remover, stop::Stopper, strays::ask_about_strays},
+    restarts::Restarts,
     round::Rounds,
     state::Workloads,
     status::Reporter,
@@ -136,6 +140,25 @@ pub async fn run(
         contests: Contests::default(),
         metrics,
     };
+    let gates = &Gates {
+        cluster,
+        ledger,
+        terms,
+        live,
+        inventories,
+        workloads,
+        reporter,
+        rounds: agenda,
+        checks: Agenda::new(),
+        http: OnceLock::new(),
+    };
+    let restarts = &Restarts {
+        cluster,
+        objects,
+        live,
+        inventories,
+        workloads,
+    };
     let rounds = &Rounds {
         ledger,
         live,
@@ -145,6 +168,8 @@ pub async fn run(
         guests,
         host,
         copies,
+        gates,
+        restarts,
         remover,
         bundles,
         reporter,
@@ -209,6 +234,7 @@ pub async fn run(
             stop.run_until_cancelled(inspector.answer_inspections().boxed()),
             stop.run_until_cancelled(autoscalers.follow(&cluster.client, live, stop)),
             stop.run_until_cancelled(ask_about_strays(ledger, inventories)),
+            gates.check_gates(stop).boxed(),
             stop.run_until_cancelled(copies.poll_copies().boxed()),
         );
     };

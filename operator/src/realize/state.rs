@@ -1,10 +1,12 @@
 //! This process's memory of each workload. A restart loses it, and the next round rebuilds it.
 //!
-//! [`record`] has the applied objects, [`exposure`] the targets of host names, and [`copy`] the state of the copy of the data.
+//! [`record`] has the applied objects, [`exposure`] the targets of host names, [`copy`] the state of the copy of the data, and
+//! [`revision`] the test of a revision.
 
 pub(super) mod copy;
 pub(super) mod exposure;
 pub(super) mod record;
+pub(super) mod revision;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -16,7 +18,7 @@ use hanse_core::{
 use parking_lot::Mutex;
 use tokio::{sync::Notify, time::Instant};
 
-use self::{copy::Watched, exposure::Exposure, record::Record};
+use self::{copy::Watched, exposure::Exposure, record::Record, revision::Revision};
 use super::build::verify::Verified;
 
 /// Everything that this process remembers of one workload.
@@ -24,8 +26,9 @@ use super::build::verify::Verified;
 pub(super) struct WorkloadState {
     /// The objects that were applied last, so that an unchanged workload needs no call.
     pub(super) record: Option<Record>,
-    /// The author's compiled health rules, and the generation that they are from.
-    rules: Option<(Generation, Arc<Rules>)>,
+    /// The author's compiled health rules, and the generation and the revision that they are from.
+    rules: Option<((Generation, u32), Arc<Rules>)>,
+    pub(super) revision: Option<Box<Revision>>,
     /// The time at which a round first found an unready object with pods.
     pub(super) unready_since: Option<Instant>,
     exposure: Option<Box<Exposure>>,
@@ -92,13 +95,13 @@ impl Workloads {
         self.with(key, |state| state.record.clone())
     }
 
-    /// Compiles the health rules of a verified placement, unless the rules of its generation are compiled.
+    /// Compiles the health rules of a verified placement, unless the rules of its generation and revision are compiled.
     pub(super) fn learn_rules(&self, verified: &Verified<'_>) {
         let key = verified.key();
-        let generation = verified.placement().generation;
-        if self.with(key, |state| Some(state.rules.as_ref()?.0)) != Some(generation) {
+        let version = (verified.placement().generation, verified.spec().revision());
+        if self.with(key, |state| Some(state.rules.as_ref()?.0)) != Some(version) {
             let rules = Arc::new(Rules::of(&verified.spec().health_rules()));
-            self.update(key, |state| state.rules = Some((generation, rules)));
+            self.update(key, |state| state.rules = Some((version, rules)));
         }
     }
 

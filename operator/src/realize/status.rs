@@ -8,8 +8,11 @@ mod health;
 mod pods;
 pub(super) mod report;
 
+use std::sync::Arc;
+
 use hanse_core::{
     id::{Epoch, WorkloadKey},
+    rollout::RevisionReport,
     slice::{AssignedPlacement, PlacementPhase, PlacementReport, Reports, Slice},
 };
 use parking_lot::Mutex;
@@ -103,7 +106,12 @@ impl Reporter<'_> {
 
     /// Builds the report, and sends it if it has changed. A failure is logged once, not with each attempt.
     fn publish(&self, key: &WorkloadKey, health: PlacementReport, outcome: Outcome<'_>) {
+        let is_ready = health.phase == PlacementPhase::Ready
+            && matches!(&outcome, Outcome::Applied { findings, .. } if findings.is_empty());
+        let (rollout, is_withdrawn) = self.note_revision(key, is_ready);
         let surroundings = Surroundings {
+            rollout,
+            is_withdrawn,
             unreachable: self.cluster.unreachable.borrow().get(key).cloned(),
             unwritable: self.workloads.why_unwritable(key, health.epoch),
             copy: self.workloads.copy_report(key, health.epoch),
@@ -126,6 +134,36 @@ impl Reporter<'_> {
         }
         reports.placements.insert(key.clone(), report.into());
         self.ledger.uplink.report(reports.clone());
+    }
+
+    /// The report about the workload's revision, and whether traffic has to stay away from this host.
+    fn note_revision(
+        &self,
+        key: &WorkloadKey,
+        is_ready: bool,
+    ) -> (Option<Box<RevisionReport>>, bool) {
+        let noted = self.workloads.with(key, |state| {
+            let revision = state.revision.as_mut()?;
+            Some((
+                Box::new(revision.note_readiness(is_ready)),
+                revision.is_withdrawn,
+            ))
+        });
+        let (report, is_withdrawn) = noted.unzip();
+        let is_withdrawn = is_withdrawn == Some(true);
+        self.cluster.withdrawn.send_if_modified(|all| {
+            if is_withdrawn {
+                all.insert(key.clone())
+            } else {
+                all.remove(key)
+            }
+        });
+        (report, is_withdrawn)
+    }
+
+    /// The last report about a workload.
+    pub(super) fn last_report(&self, key: &WorkloadKey) -> Option<Arc<PlacementReport>> {
+        self.reports.lock().placements.get(key).cloned()
     }
 
     fn host_names(&self, key: &WorkloadKey) -> Option<HostNames> {
@@ -174,6 +212,9 @@ impl Reporter<'_> {
         for key in keys.filter(|key| !is_here(key)) {
             reports.placements.remove(key);
             self.workloads.forget(key);
+            self.cluster
+                .withdrawn
+                .send_if_modified(|all| all.remove(key));
         }
         if reports.placements.len() != before {
             self.live

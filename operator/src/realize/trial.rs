@@ -31,7 +31,7 @@ impl Trials<'_> {
     pub(super) async fn answer_trials(&self) {
         loop {
             let asked = self.ledger.uplink.next_trial().await;
-            let tried = timeout(WITHIN, self.try_out(&asked.trial)).await;
+            let tried = timeout(WITHIN, Box::pin(self.try_out(&asked.trial))).await;
             let tried = tried.unwrap_or_else(|_| {
                 let within = WITHIN.as_secs();
                 Err(format!("its API server timed out after {within} s"))

@@ -161,6 +161,8 @@ mod tests {
             home: "beta-1".parse().unwrap(),
             completed: BTreeMap::new(),
             failed: BTreeMap::new(),
+            rollout: None,
+            restarts: None,
         };
         (key, Arc::new(placement))
     }

@@ -22,6 +22,7 @@ use super::{
     data,
     federation::WAS_REVOKED,
     number::{count, length, small, some_names},
+    rollout,
 };
 use crate::observe::Problem;
 
@@ -111,6 +112,7 @@ pub(super) fn status(
     if let Some(owned) = &owned {
         fill(&mut status, question.slice, owned);
         status.data = data::status(question.slice, owned, now);
+        status.rollout = rollout::status(owned);
     }
     let findings = match &owned {
         _ if !question.quorate => question.unanswered(),
@@ -236,7 +238,8 @@ fn placement(
     let current = standing
         .report
         .as_ref()
-        .filter(|report| report.is_about(standing.epoch, owned.generation));
+        .filter(|report| report.is_about(standing.epoch, owned.generation))
+        .filter(|_| rollout::is_on_revision(owned, member, standing));
     let state = match current {
         _ if standing.removing => PlacementState::Removing,
         _ if !standing.lease_held => PlacementState::Lost,
@@ -344,6 +347,9 @@ fn findings(
         ready: status.ready,
     });
     findings.extend(data::protection(owned, &status.excluded));
+    if let Some(rollout) = &status.rollout {
+        rollout::overrule(&mut findings, owned, rollout);
+    }
     findings
 }
 

@@ -99,6 +99,8 @@ fn local_cluster(settings: &Settings, environment: &Environment, client: kube::C
         pods: environment.pods.clone(),
         backlog: Backlog::default(),
         unreachable: watch::Sender::default(),
+        withdrawn: watch::Sender::default(),
+        prometheus: settings.prometheus_url.clone(),
     }
 }
 

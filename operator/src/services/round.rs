@@ -106,7 +106,18 @@ impl<'a> Rounds<'a> {
                 }
             }
         };
-        tokio::join!(self.agenda.work(ROUNDS, stop, round), self.follow_objects());
+        tokio::join!(
+            self.agenda.work(ROUNDS, stop, round),
+            self.follow_objects(),
+            self.follow_withdrawals()
+        );
+    }
+
+    async fn follow_withdrawals(&self) {
+        let mut withdrawn = self.cluster.withdrawn.subscribe();
+        while withdrawn.changed().await.is_ok() {
+            self.agenda.mark(ALL.to_owned());
+        }
     }
 
     async fn follow_objects(&self) {
@@ -155,7 +166,7 @@ impl<'a> Rounds<'a> {
         if stored.is_none() {
             self.check_namespace(namespace, &view).await?;
         }
-        let table = self.table(namespace, view, stored.as_ref());
+        let (table, withheld) = self.table(namespace, view, stored.as_ref());
         if stored.as_ref() != Some(&table)
             && let Err(error) = self.store(namespace, &table).await
         {
@@ -173,8 +184,9 @@ impl<'a> Rounds<'a> {
         let mut result = self.prune(namespace, Some(&table)).await;
         let gateways = self.watches.gateway_addresses();
         for (name, service) in &table.view.services {
+            // The gateway refuses clients from outside, so it must not join local pods that still serve.
             let slice = objects::gateway_slice(name, &table, &gateways)
-                .filter(|_| table.needs_gateway(name));
+                .filter(|_| table.needs_gateway(name) && !withheld.contains(name));
             result = result.and(self.connect(namespace, name, service, slice).await);
         }
         let services = table.view.services.values();
@@ -201,7 +213,13 @@ impl<'a> Rounds<'a> {
         Ok(())
     }
 
-    fn table(&self, namespace: &str, view: View, stored: Option<&Table>) -> Table {
+    /// The table, and the Services whose ready pods it leaves out because they failed a gate.
+    fn table(
+        &self,
+        namespace: &str,
+        view: View,
+        stored: Option<&Table>,
+    ) -> (Table, BTreeSet<String>) {
         let (owner, callers) = (&view.tenant.owner, self.watches.addresses_in(namespace));
         let slices = self.watches.slices.in_namespace(namespace);
         let mut by_service: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -213,9 +231,13 @@ impl<'a> Rounds<'a> {
             by_service.entry(key).or_default().push(slice.as_ref());
         }
         let mut forwards: BTreeMap<String, BTreeMap<_, _>> = BTreeMap::new();
+        let mut withheld = BTreeSet::new();
         for (name, service) in &view.services {
             let id = service.workload.id();
             let slices = by_service.get(&(Some(name.as_str()), Some(id.as_str())));
+            // Pods that failed a gate are still better than no pods.
+            let is_withdrawn = !service.hosts.is_empty()
+                && self.cluster.withdrawn.borrow().contains(&service.workload);
             for port in &service.shape.ports {
                 let last =
                     stored.and_then(|it| Some(it.forwards.get(name)?.get(&port.name)?.listen));
@@ -224,7 +246,12 @@ impl<'a> Rounds<'a> {
                 let Some(listen) = last.or_else(|| ports.allocate(owner, namespace)) else {
                     continue;
                 };
-                let backends = objects::backends(slices.map_or(&[], |it| it), &port.name, &callers);
+                let slices = slices.map_or(&[][..], Vec::as_slice);
+                let mut backends = objects::backends(slices, &port.name, &callers);
+                if is_withdrawn && !backends.is_empty() {
+                    withheld.insert(name.clone());
+                    backends.clear();
+                }
                 let forward = Forward { listen, backends };
                 forwards
                     .entry(name.clone())
@@ -232,11 +259,12 @@ impl<'a> Rounds<'a> {
                     .insert(port.name.clone(), forward);
             }
         }
-        Table {
+        let table = Table {
             view,
             callers,
             forwards,
-        }
+        };
+        (table, withheld)
     }
 
     async fn store(&self, namespace: &str, table: &Table) -> Result<(), CallError> {

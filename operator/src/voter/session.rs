@@ -492,6 +492,7 @@ mod tests {
             runs: true,
             endpoints: None,
             copy: None,
+            rollout: None,
             rolls_out: false,
             desired: None,
             scaled_by: Some(long.clone()),

@@ -897,6 +897,9 @@ spec:
                 items:
                   description: 'An object in the namespace of the workload, with the label `hanse.dev/shareable: "true"`.'
                   properties:
+                    immediate:
+                      description: 'With `spec.rollout`: whether a new value reaches all hosts at once, restarts no pod and is never rolled back. Use it for rotated credentials.'
+                      type: boolean
                     kind:
                       description: '`Secret` or `ConfigMap`.'
                       enum:
@@ -915,6 +918,165 @@ spec:
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: atomic
+              rollout:
+                description: Rolls an edit out in stages, and rolls it back if a gate fails. `{}` takes one host, then half of the hosts, then the rest. Without this field an edit reaches all hosts at once.
+                properties:
+                  gates:
+                    description: Checks that each updated host runs every 5 seconds. Readiness is always a gate.
+                    properties:
+                      http:
+                        description: GET requests to the ready pods behind a Service, at most 8. Three checks in a row without a status from 200 to 399 fail the revision.
+                        items:
+                          description: A GET request to the pods behind a Service.
+                          properties:
+                            path:
+                              description: Path of the request, such as `/healthz`.
+                              maxLength: 256
+                              minLength: 1
+                              type: string
+                            port:
+                              description: A `port` of that Service.
+                              format: int32
+                              maximum: 65535
+                              minimum: 1
+                              type: integer
+                            service:
+                              description: Name of a Service in `manifests`.
+                              maxLength: 63
+                              minLength: 1
+                              type: string
+                          required:
+                          - path
+                          - port
+                          - service
+                          type: object
+                        maxItems: 8
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      maxRestarts:
+                        description: Maximum number of restarts of one container since the host applied the revision. Defaults to 2.
+                        format: int32
+                        maximum: 1000
+                        minimum: 0
+                        type: integer
+                      prometheus:
+                        description: Queries to each host's own Prometheus, at most 8. Three checks in a row with a value out of bounds fail the revision. A query without a result pauses the rollout at the deadline.
+                        items:
+                          description: An instant query, with the bounds of its values.
+                          properties:
+                            max:
+                              description: Highest value that passes, as a quoted number such as `"0.5"`.
+                              maxLength: 32
+                              type: string
+                            min:
+                              description: Lowest value that passes, as a quoted number such as `"0.99"`.
+                              maxLength: 32
+                              type: string
+                            optional:
+                              description: Whether a host that offers no Prometheus to this workload skips the gate.
+                              type: boolean
+                            query:
+                              description: The query. `$namespace` stands for the namespace of the workload in the host.
+                              maxLength: 2048
+                              minLength: 1
+                              type: string
+                          required:
+                          - query
+                          type: object
+                        maxItems: 8
+                        type: array
+                        x-kubernetes-list-type: atomic
+                    type: object
+                  onFailure:
+                    description: 'Reaction to a failed gate. `Rollback`: all hosts return to the stable revision. `Pause`: all hosts keep their revision, and traffic leaves the failed host. Defaults to `Rollback`, and to `Pause` once the primary of `spec.data` has the new revision.'
+                    enum:
+                    - Rollback
+                    - Pause
+                    type: string
+                  progressDeadline:
+                    description: 'How long a host may be unready with the new revision before the revision fails: `1s` to `168h`. Defaults to `10m`.'
+                    maxLength: 6
+                    pattern: ^[0-9]{1,5}[smh]$
+                    type: string
+                  soak:
+                    description: 'How long each host has to be healthy before the next stage opens: `1s` to `168h`. Defaults to `1m`.'
+                    maxLength: 6
+                    pattern: ^[0-9]{1,5}[smh]$
+                    type: string
+                  stages:
+                    description: Stages in order, at most 8. The remaining hosts are a last stage. Defaults to one host, then half of the hosts.
+                    items:
+                      description: One stage of a rollout.
+                      properties:
+                        approval:
+                          description: Whether the stage starts only after `kubectl hanse rollout promote`.
+                          type: boolean
+                        hosts:
+                          description: Number of hosts that the stage adds, or a percentage of all hosts such as `50%`. Defaults to all hosts that `members` selects, and to 1 without `members`.
+                          maxLength: 4
+                          x-kubernetes-int-or-string: true
+                        members:
+                          description: Selects the hosts that the stage may take. If no host matches, the stage takes one host.
+                          properties:
+                            matchExpressions:
+                              description: Label selector requirements, all of which must match. At most 16.
+                              items:
+                                description: A label selector requirement.
+                                properties:
+                                  key:
+                                    description: The label key that the requirement applies to.
+                                    maxLength: 317
+                                    minLength: 1
+                                    type: string
+                                  operator:
+                                    description: '`In`: the label''s value is in `values`. `NotIn`: the label is absent or its value is not in `values`. `Exists`: the label is present. `DoesNotExist`: the label is absent.'
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    description: Label values for `In` and `NotIn`. At most 64.
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                    x-kubernetes-list-type: set
+                                required:
+                                - key
+                                - operator
+                                type: object
+                                x-kubernetes-validations:
+                                - fieldPath: .values
+                                  message: '`values` must have a value for ''In'' and ''NotIn'', and none for ''Exists'' and ''DoesNotExist'''
+                                  rule: (self.operator in ['In', 'NotIn']) == (has(self.values) && size(self.values) > 0)
+                              maxItems: 16
+                              type: array
+                              x-kubernetes-list-type: atomic
+                            matchLabels:
+                              additionalProperties:
+                                maxLength: 63
+                                pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
+                                type: string
+                              description: Labels that the member must have, with exactly these values. At most 64.
+                              maxProperties: 64
+                              type: object
+                              x-kubernetes-validations:
+                              - message: a key must have 1 to 317 characters
+                                rule: self.all(key, size(key) > 0 && size(key) <= 317)
+                          type: object
+                        soak:
+                          description: Replaces `rollout.soak` for this stage.
+                          maxLength: 6
+                          pattern: ^[0-9]{1,5}[smh]$
+                          type: string
+                      type: object
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: atomic
+                type: object
               suspend:
                 description: 'Suspends the workload in every host: replicas are scaled to 0 and no job starts. All objects stay in place. Setting it to `false` resumes the workload in the same hosts.'
                 type: boolean
@@ -1312,6 +1474,127 @@ spec:
                 maximum: 100000000
                 minimum: 0
                 type: integer
+              rollout:
+                description: State of the rollout, with each host's revision. Set only with `spec.rollout`.
+                properties:
+                  attempt:
+                    description: Identifies the last rollout. Increases with every new revision, retry and undo.
+                    format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
+                    type: integer
+                  history:
+                    description: The revision in the spec and the earlier revisions that are kept, the newest first.
+                    items:
+                      description: One revision that is kept.
+                      properties:
+                        changed:
+                          description: The first 8 objects that differ from the revision before it, as `KIND/NAME`.
+                          items:
+                            maxLength: 512
+                            type: string
+                          maxItems: 8
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        images:
+                          description: Its first 8 container images.
+                          items:
+                            maxLength: 512
+                            type: string
+                          maxItems: 8
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        revision:
+                          description: Number of the revision.
+                          format: int64
+                          maximum: 9007199254740991
+                          minimum: 0
+                          type: integer
+                      required:
+                      - revision
+                      type: object
+                    maxItems: 5
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  hosts:
+                    description: Revision of each host and standby, at most 1,000.
+                    items:
+                      description: The part of one member in a rollout.
+                      properties:
+                        gate:
+                          description: The gate that does not hold, with its value. At most 1024 characters.
+                          maxLength: 1024
+                          type: string
+                        member:
+                          description: Name of the member.
+                          maxLength: 63
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        revision:
+                          description: The revision that the member last reported, or else the revision that it has to run.
+                          format: int64
+                          maximum: 9007199254740991
+                          minimum: 0
+                          type: integer
+                        state:
+                          description: '`Stable`: it is in no opened stage. `Testing`: it runs the gates. `Passed`: its soak is over, or was promoted. `Failed`: a gate has failed. `Inconclusive`: a gate has no result. `Lost`: it lost its lease or its placement during its soak.'
+                          enum:
+                          - Stable
+                          - Testing
+                          - Passed
+                          - Failed
+                          - Inconclusive
+                          - Lost
+                          type: string
+                      required:
+                      - member
+                      - revision
+                      - state
+                      type: object
+                    maxItems: 1000
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - member
+                    x-kubernetes-list-type: map
+                  message:
+                    description: Human-readable state, with the failing gate and its value. At most 1024 characters.
+                    maxLength: 1024
+                    type: string
+                  phase:
+                    description: '`Settled`: the revision of the spec is stable. `RollingOut`: a stage is open. `AwaitingApproval`: the next stage waits for a promotion. `Paused`: no stage opens before a promotion. `RolledBack`: all hosts run an earlier revision than the spec has.'
+                    enum:
+                    - Settled
+                    - RollingOut
+                    - AwaitingApproval
+                    - Paused
+                    - RolledBack
+                    type: string
+                  revision:
+                    description: Number of the revision in the spec.
+                    format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
+                    type: integer
+                  stableRevision:
+                    description: Number of the revision that new hosts run, and that a rollback returns to.
+                    format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
+                    type: integer
+                  stage:
+                    description: The stage that is open, waits or has failed, from 1.
+                    format: int32
+                    maximum: 100000
+                    minimum: 1
+                    type: integer
+                required:
+                - attempt
+                - phase
+                - revision
+                - stableRevision
+                - stage
+                type: object
               secretReaders:
                 description: Owners whose clusters can decrypt the Secrets of this workload, at most 1,000. Unset if the workload has no sealed values.
                 items:

@@ -142,6 +142,8 @@ impl Fleet {
             failed: BTreeMap::new(),
             avoided: BTreeMap::new(),
             lineage: None,
+            rollout: None,
+            restarts: None,
             longest_grace: 30,
         };
         self.state.workloads.insert(key, workload);

@@ -121,6 +121,9 @@ impl Level {
     /// Owners decide about data by commands, no copy is removed while its primary is down, and a deleted workload's source is remembered.
     pub const SAFE_DATA: Self = Self(4);
 
+    /// An edit reaches the hosts in stages, and an owner may restart pods.
+    pub const ROLLOUTS: Self = Self(4);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(4);
 

@@ -56,6 +56,8 @@ pub enum Mutation {
     CheckVersion,
     /// A key that was certified once is asked about again.
     CheckRetired,
+    /// A host switches its revision only if most voters certify the switch.
+    CheckRevision,
 }
 
 impl Mutation {
@@ -73,6 +75,9 @@ impl Mutation {
 
     /// The faults that only a slow or dead member among healthy members brings to light.
     pub const OF_SLOWNESS: [Self; 2] = [Self::ReplaceSlowLeader, Self::ExcuseRelayed];
+
+    /// The faults that only a leader's lies about a rollout bring to light.
+    pub const OF_ROLLOUTS: [Self; 1] = [Self::CheckRevision];
 
     /// All other faults.
     pub const ALL: [Self; 13] = [

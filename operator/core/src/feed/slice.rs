@@ -26,6 +26,7 @@ use crate::{
     },
     level::Level,
     per_host::{PerHost, changed_keys},
+    rollout::{Assignment, Restarts},
     schedule::{Diagnosis, Findings, Gap, Shortage, with_shortage},
     shared,
     state::{Lease, Removal, Seat, State, Succession},
@@ -220,6 +221,12 @@ pub struct AssignedPlacement {
     /// The objects that failed permanently, and do not run again either.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failed: BTreeMap<ManifestId, Failure>,
+    /// The revision to run, with `spec.rollout`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Box<Assignment>>,
+    /// The restarts that the owner asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<Box<Restarts>>,
 }
 
 /// A placement without a valid proof, which every host refuses.
@@ -236,6 +243,8 @@ impl Default for AssignedPlacement {
             home: MemberName::unnamed(),
             completed: BTreeMap::new(),
             failed: BTreeMap::new(),
+            rollout: None,
+            restarts: None,
         }
     }
 }

@@ -16,6 +16,7 @@ use crate::{
     },
     level::Level,
     reason::Reason,
+    rollout::{Steering, Verdict},
     timings::Timings,
     workload::{GroupKind, ManifestId, Share, Versions, WorkloadSpec, is_default},
     zone::Zones,
@@ -243,6 +244,22 @@ pub enum Command {
         /// The decision.
         decision: DataDecision,
     },
+    /// The issuer, a host of an opened stage, has tested the newest revision.
+    Judge {
+        /// Which workload.
+        workload: WorkloadKey,
+        /// The attempt that the verdict is about. A verdict about another attempt changes nothing.
+        attempt: Epoch,
+        /// The verdict.
+        verdict: Verdict,
+    },
+    /// The issuer's owner steers a rollout, or restarts pods.
+    Steer {
+        /// Which workload.
+        workload: WorkloadKey,
+        /// The request.
+        request: Steering,
+    },
     /// The issuer's owner asks hosts for a dry run of this workload ([`crate::trial`]). The ledger refuses the command.
     Try {
         /// Which workload.
@@ -377,6 +394,7 @@ impl Command {
             Self::HandOver { .. } => (Lane::Leader, Level::TRUST),
             Self::Fail { .. } => (Lane::Member, Level::TASKS_FAIL),
             Self::DecideData { .. } => (Lane::Member, Level::SAFE_DATA),
+            Self::Judge { .. } | Self::Steer { .. } => (Lane::Member, Level::ROLLOUTS),
             Self::Try { .. } => (Lane::Member, Level::TRIALS),
             Self::Stray { .. } => (Lane::Member, Level::SUCCESSIONS),
             Self::RaiseLevel { .. }
@@ -438,6 +456,8 @@ impl Command {
             | Self::Complete { workload, .. }
             | Self::Fail { workload, .. }
             | Self::DecideData { workload, .. }
+            | Self::Judge { workload, .. }
+            | Self::Steer { workload, .. }
             | Self::Stray { workload } => Some(workload),
             _ => None,
         }

@@ -10,6 +10,7 @@
 //! - `authorize`: the permissions for each command.
 //! - `membership`, `workloads` and `placements`: the rules of the commands.
 //! - `lineage`: where the data of each workload is. `data_decisions`: the decisions of its owner.
+//! - `rollouts`: the stages of a new revision. `steering`: the owner's requests about them, and restarts.
 //! - `history`: the last decisions about each workload. `outages`: the last losses of members.
 //! - `trust`: handovers, key rotations and tombstones. `motions`: votes of owners. `circles`: the keys that seal Secrets.
 //! - `encoding`: the state as bytes.
@@ -50,9 +51,11 @@ mod outages;
 mod outcome;
 mod placements;
 mod prepared;
+mod rollouts;
 mod room;
 mod rows;
 mod seats;
+mod steering;
 mod succession;
 mod suppose;
 mod terms;
@@ -77,7 +80,7 @@ pub use outcome::{Outcome, Rejection};
 pub use placements::MAX_PLAN_ROWS;
 pub use rows::{
     Completion, Counter, FailedTask, Invitation, Issuer, Lease, Member, MemberTrust, Placement,
-    Removal, Seat, Workload,
+    Removal, Rollout, Seat, Workload,
 };
 pub use succession::{AHEAD, Succession};
 pub use trust::Trust;
@@ -409,6 +412,12 @@ impl State {
             Command::DecideData { workload, decision } => {
                 self.decide_data(index, &workload, decision)
             }
+            Command::Judge {
+                workload,
+                attempt,
+                verdict,
+            } => self.judge(&issuer, &workload, attempt, verdict),
+            Command::Steer { workload, request } => self.steer(index, &workload, request),
             Command::Support { motion } => self.support(index, &issuer, motion),
             Command::Withdraw { motion } => self.withdraw(&issuer, &motion),
             Command::RotateKey { next } => self.rotate_key(&issuer, next),
@@ -420,13 +429,12 @@ impl State {
             Command::SetTimings { timings } => self.set_timings(index, timings),
             Command::RaiseLevel { to } => self.raise_level(to),
             Command::SettleTimings { since } => self.settle_timings(since),
-            Command::ExpireLeases { leases } => {
-                self.expire_leases(index, &leases)?;
-                self.note_leases(index, &issuer, &leases);
-                Ok(())
-            }
+            Command::ExpireLeases { leases } => self
+                .expire_leases(index, &leases)
+                .map(|()| self.note_leases(index, &issuer, &leases)),
             Command::RenewLeases { leases } => {
                 self.renew_leases(index, &leases)?;
+                self.resume_rollouts(&leases);
                 self.note_leases(index, &issuer, &leases);
                 Ok(())
             }

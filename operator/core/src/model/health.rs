@@ -4,7 +4,8 @@
 //! The rules follow the kstatus library of sigs.k8s.io/cli-utils. They add the status fields that kstatus ignores: minimum ready time,
 //! partitions, `OnDelete`, and the message of a container that does not start.
 //!
-//! In `health/`: `kinds` (the built-in rules), `rules` (the author's rules), `pods` (the messages of pods), `fields` (reading a status).
+//! In `health/`: `kinds` (the built-in rules), `rules` (the author's rules), `pods` (the messages of pods), `stuck` (pods on an old
+//! template), `fields` (reading a status).
 
 use serde_json::Value;
 
@@ -19,12 +20,14 @@ mod fields;
 mod kinds;
 mod pods;
 mod rules;
+mod stuck;
 #[cfg(test)]
 mod tests;
 
 pub use kinds::is_starting_job;
 pub use pods::{labels_of_pods, pods_say, runs_any};
 pub use rules::Rules;
+pub use stuck::{has_outdated_pods, stuck_in_database, stuck_in_set};
 
 /// The longest message of a report, in characters; the CRD states the same bound.
 pub const MAX_MESSAGE_CHARACTERS: usize = 1_024;
@@ -254,6 +257,7 @@ pub fn report(
         runs: objects.iter().filter_map(|it| it.object).any(kinds::runs),
         endpoints: None,
         copy: None,
+        rollout: None,
         rolls_out: objects
             .iter()
             .filter_map(|it| it.object)

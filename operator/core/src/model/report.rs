@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     data::CopyReport,
     id::{Epoch, Generation},
+    rollout::RevisionReport,
     traffic::SignedEndpoints,
 };
 
@@ -60,6 +61,9 @@ pub struct PlacementReport {
     /// The copy in a follower of `spec.data`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<Box<CopyReport>>,
+    /// The revision, with `spec.rollout`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Box<RevisionReport>>,
 }
 
 impl PlacementReport {

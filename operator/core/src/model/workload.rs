@@ -52,6 +52,8 @@ mod pods;
 mod preference;
 mod references;
 mod retention;
+mod revisions;
+mod rollout;
 mod routes;
 mod rules;
 mod scale;
@@ -96,6 +98,11 @@ pub use preference::{
 };
 pub use references::references;
 pub use retention::{Departure, EXTERNAL_ANNOTATION, TEMPLATE_CLAIM_ANNOTATION};
+pub(crate) use revisions::Portion;
+pub use revisions::Revisions;
+pub use rollout::{
+    Gates, HostCount, HttpGate, OnFailure, PrometheusGate, RolloutRules, RolloutStage,
+};
 pub use routes::{DEFAULT_TTL, MAX_ROUTES, Route, RoutePolicy, RouteProbe, RouteTarget};
 pub use rules::{
     Adopt, Conflicts, Keep, ON_IMMUTABLE_ANNOTATION, OnImmutable, VolumePolicy, Volumes,
@@ -305,6 +312,12 @@ pub struct WorkloadSpec {
     /// How its standbys copy its data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Box<DataRules>>,
+    /// How an edit reaches its hosts; `None` for all hosts at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Box<RolloutRules>>,
+    /// The earlier revisions of a workload with `rollout`. They are not part of the digest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revisions: Option<Box<Revisions>>,
 }
 
 /// For serde: default values are not written.
@@ -349,6 +362,8 @@ impl WorkloadSpec {
             sealed: None,
             traffic: Vec::new(),
             data: None,
+            rollout: None,
+            revisions: None,
         })
     }
 
@@ -430,6 +445,10 @@ impl WorkloadSpec {
             (!self.traffic.is_empty(), Level::TRAFFIC),
             (self.data.is_some(), Level::DATA),
             (
+                self.rollout.is_some() || self.revisions.is_some(),
+                Level::ROLLOUTS,
+            ),
+            (
                 self.sealed.is_some() || self.placement.owners.0.is_some(),
                 Level::TRUST,
             ),
@@ -480,9 +499,10 @@ impl WorkloadSpec {
     /// SHA-256 of [`WorkloadSpec::canonical`], without the parts that users do not write.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        if !self.edition.is_first() || self.has_secrets() {
+        if !self.edition.is_first() || self.has_secrets() || self.revisions.is_some() {
             let mut written = Self {
                 edition: Level::FIRST,
+                revisions: None,
                 ..self.clone()
             };
             written.strip_sealing();

@@ -14,6 +14,7 @@ use crate::{
         Digest, Epoch, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey,
         Signature, WorkloadKey,
     },
+    rollout::Assignment,
     state::{CircleRef, Removal, State},
     traffic::Claim,
 };
@@ -46,6 +47,12 @@ pub enum Statement {
         workload: WorkloadKey,
         host: MemberName,
         epoch: Epoch,
+    },
+    /// `host` has to run `workload` as `assignment` says.
+    Revision {
+        workload: WorkloadKey,
+        host: MemberName,
+        assignment: Assignment,
     },
     /// The [`Readers`](crate::state::Readers) of `circle` have the hash `digest`.
     Readers {
@@ -119,11 +126,16 @@ impl Statement {
                 state.removals.get(workload, host).map(|it| it.epoch),
             ]
             .contains(&Some(*epoch)),
+            Self::Revision {
+                workload,
+                host,
+                assignment,
+            } => state.assigned_revision(workload, host) == Some(*assignment),
             Self::Readers { circle, digest } => state
                 .readers(circle)
                 .is_some_and(|it| it.digest() == *digest),
             Self::Claim { workload, digest } => state.workloads.get(workload).is_some_and(|row| {
-                !row.removed && Claim::of(&row.spec, row.born).digest() == *digest
+                !row.removed && Claim::of(row.newest(), row.born).digest() == *digest
             }),
             Self::Hosts { workload, key } => state.member_of(key).is_some_and(|(name, _)| {
                 state.is_allowed_host(workload, name)
@@ -182,7 +194,9 @@ impl Statement {
                 .is_some_and(|row| row.zones.0.values().any(|it| it.owner == workload.owner)),
             Self::Export { workload, .. } => Tenant::of(workload).is_hosted_by(asker, state),
             Self::Gateway { tenant, .. } => tenant.is_hosted_by(asker, state),
-            Self::Removal { host, .. } | Self::Epoch { host, .. } => host == asker,
+            Self::Removal { host, .. } | Self::Epoch { host, .. } | Self::Revision { host, .. } => {
+                host == asker
+            }
             // The asker of `Current` has the signed command already.
             Self::Current { .. }
             | Self::Author { .. }

@@ -164,6 +164,8 @@ impl Federation {
             failed: BTreeMap::new(),
             avoided: BTreeMap::new(),
             lineage: None,
+            rollout: None,
+            restarts: None,
         };
         self.state.workloads.insert(key, workload);
     }
@@ -208,6 +210,7 @@ impl Federation {
             runs: true,
             endpoints: None,
             copy: None,
+            rollout: None,
             rolls_out: false,
             desired: None,
             scaled_by: None,

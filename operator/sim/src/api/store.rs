@@ -133,6 +133,11 @@ impl Store {
         &self.kinds
     }
 
+    /// Serves one more kind.
+    pub fn add_kind(&mut self, kind: Kind) {
+        self.kinds.push(kind);
+    }
+
     /// The revision of the last write.
     #[must_use]
     pub fn revision(&self) -> u64 {

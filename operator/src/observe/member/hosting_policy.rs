@@ -212,6 +212,7 @@ fn rules_of(written: &WrittenGrant) -> HostRules {
             Some(hanse_crds::Visibility::Pods) => Visibility::Pods,
             Some(hanse_crds::Visibility::Logs) | None => Visibility::Logs,
         },
+        metrics: written.metrics,
         notice_seconds: written.notice_period.as_deref().and_then(seconds),
     }
 }

@@ -221,7 +221,7 @@ impl<'a> Facts<'a> {
 /// How the object's specification compares with the ledger's once it is sealed and narrowed to its main workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sealed {
-    /// It has neither Secrets nor a main workload, so the ledger would store it as it is written.
+    /// It has no Secrets, no `rollout` and no main workload, so the ledger would store it as it is written.
     AsWritten,
     /// [`Plan::CompareSealed`] has not asked for the comparison yet.
     NotCompared,

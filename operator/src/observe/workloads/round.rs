@@ -322,8 +322,8 @@ impl Round<'_> {
     ) -> Result<Step, RoundError> {
         let digest = spec.digest();
         let stored = self.owned.filter(|row| !row.removed).map(|row| &*row.spec);
-        if self.index < base.0 && spec.has_secrets() {
-            // Placeholders stand for the values of `base`.
+        if self.index < base.0 && (spec.has_secrets() || spec.rollout.is_some()) {
+            // Placeholders stand for the values of `base`, and a revision succeeds the revisions of `base`.
             return Ok(self.wait_for_newer());
         }
         if let Some(step) = Box::pin(self.narrow(&mut spec, stored, digest)).await {

@@ -1,9 +1,11 @@
-//! Turns a specification as a user wrote it into the specification of the ledger: references read, values sealed.
+//! Turns a specification as a user wrote it into the specification of the ledger: references read, earlier revisions added, values
+//! sealed.
 
 use std::collections::BTreeSet;
 
 use hanse_core::{
     id::{Digest, MemberName, WorkloadKey},
+    rollout::Progress,
     state::CircleRef,
     workload::{Manifest, PlacementRules, Values, WorkloadSpec},
 };
@@ -95,7 +97,20 @@ impl<'a> Sealing<'a> {
         if let Some(rules) = rules {
             spec.placement = rules;
         }
-        let mut draft = self.draft(key, spec, Some(stored)).await?;
+        self.read_references(key, &mut spec, Some(stored))?;
+        // A changed reference would begin the running rollout again, or bring back manifests that were rolled back.
+        if let Some(rules) = &stored.rollout
+            && let Some(progress) = self.progress(key)
+            && progress.stable != stored.revision()
+            && (progress.is_under_way() || !stored.differs_only_in_references(progress.stable))
+        {
+            for (read, kept) in spec.manifests.iter_mut().zip(&stored.manifests) {
+                if !rules.immediate.contains(&kept.id()) {
+                    read.clone_from(kept);
+                }
+            }
+        }
+        let mut draft = self.without_values(key, spec, Some(stored)).await?;
         if needs_new_key {
             draft.spec.sealed = None;
         }
@@ -205,7 +220,9 @@ impl<'a> Sealing<'a> {
         mut spec: WorkloadSpec,
         stored: Option<&WorkloadSpec>,
     ) -> Result<Draft, SealError> {
-        if !spec.has_secrets() || !self.uplink.is_strict() {
+        let keeps_secrets = spec.rollout.is_some() && stored.is_some_and(WorkloadSpec::has_secrets);
+        if !(spec.has_secrets() || keeps_secrets) || !self.uplink.is_strict() {
+            self.add_revisions(key, &mut spec, stored, &Values::default())?;
             return Ok(Draft {
                 spec,
                 values: Values::default(),
@@ -222,6 +239,7 @@ impl<'a> Sealing<'a> {
         }
         // Without the old key a user can still write all values anew.
         let before = before.unwrap_or_default();
+        self.add_revisions(key, &mut spec, stored, &before)?;
         let values = spec
             .take_values(&before)
             .map_err(|error| SealError::Refused(error.to_string()))?;
@@ -236,6 +254,34 @@ impl<'a> Sealing<'a> {
         };
         draft.spec.sealed = sealed.filter(|_| still_fits && draft.needs_circle());
         Ok(draft)
+    }
+
+    /// Numbers the revision of `spec`, and adds the earlier revisions of `stored`, whose sealed values are `values`.
+    fn add_revisions(
+        &self,
+        key: &WorkloadKey,
+        spec: &mut WorkloadSpec,
+        stored: Option<&WorkloadSpec>,
+        values: &Values,
+    ) -> Result<(), SealError> {
+        let Some(mut stored) = stored.filter(|_| spec.rollout.is_some()).cloned() else {
+            return Ok(());
+        };
+        spec.revisions = None;
+        spec.put_values(values)
+            .map_err(|error| SealError::Refused(error.to_string()))?;
+        stored.put_values(values).map_err(|_| {
+            let message = "`rollout` keeps the stable revision, and this cluster cannot open its Secrets: leave `rollout` out for this edit";
+            SealError::Refused(message.to_owned())
+        })?;
+        let stable = self.progress(key).map(|progress| progress.stable);
+        spec.succeed(Some(&stored), stable.unwrap_or_else(|| stored.revision()))
+            .map_err(|error| SealError::Refused(error.to_string()))
+    }
+
+    fn progress(&self, key: &WorkloadKey) -> Option<Box<Progress>> {
+        let slice = self.uplink.slice().borrow().clone()?;
+        slice.workload(key)?.rollout.clone()
     }
 
     async fn finish(&self, key: &WorkloadKey, mut draft: Draft) -> Result<WorkloadSpec, SealError> {

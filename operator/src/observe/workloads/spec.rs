@@ -5,8 +5,8 @@ use hanse_core::{
     price::Price,
     selector::Toleration,
     workload::{
-        Failover, HostOwners, Manifest, Override, PlacementRules, Scales, SpecError, Volumes,
-        WorkloadSpec, check_overrides,
+        Failover, HostOwners, Manifest, Override, PlacementRules, RolloutRules, Scales, SpecError,
+        Volumes, WorkloadSpec, check_overrides,
     },
 };
 use hanse_crds::{
@@ -48,7 +48,8 @@ pub(super) fn copied_spec(
     checked.check(namespace)?;
     let overrides: Vec<Override> = convert::read("overrides", &spec.overrides)?;
     check_overrides(&checked.manifests, &overrides)?;
-    Ok(WorkloadSpec {
+    let spec = WorkloadSpec {
+        rollout: rollout_of(spec)?,
         priority: spec.priority,
         preemptible: spec.preemptible,
         health: convert::read("health", &spec.health)?,
@@ -65,7 +66,26 @@ pub(super) fn copied_spec(
         conflicts: spec.conflicts.convert(),
         on_immutable: spec.update.on_immutable.convert(),
         ..checked
-    })
+    };
+    spec.check_rollout()?;
+    Ok(spec)
+}
+
+/// The rules of a rollout, with the references that bypass it.
+fn rollout_of(spec: &FederatedWorkloadSpec) -> Result<Option<Box<RolloutRules>>, SpecError> {
+    let Some(mut rules) = convert::read::<Box<RolloutRules>>("rollout", &spec.rollout)?.pop()
+    else {
+        return Ok(None);
+    };
+    for reference in spec
+        .references
+        .iter()
+        .filter(|reference| reference.immediate)
+    {
+        let manifest = Manifest::reference_to(reference.kind.as_str(), &reference.name);
+        rules.immediate.insert(Manifest::try_from(manifest)?.id());
+    }
+    Ok(Some(rules))
 }
 
 /// Where and how many, in the ledger's types.
@@ -149,6 +169,8 @@ pub(crate) fn object_of(spec: &WorkloadSpec) -> FederatedWorkloadSpec {
                 ReferenceKind::ConfigMap
             },
             name: manifest.name.clone(),
+            immediate: { spec.rollout.as_ref() }
+                .is_some_and(|rules| rules.immediate.contains(&manifest.id())),
         });
     FederatedWorkloadSpec {
         references: references.collect(),
@@ -172,6 +194,7 @@ pub(crate) fn object_of(spec: &WorkloadSpec) -> FederatedWorkloadSpec {
         traffic: convert::write(&spec.traffic),
         bundle: convert::write(spec.bundle.as_slice()).pop(),
         data: convert::write(spec.data.as_slice()).pop(),
+        rollout: convert::write(spec.rollout.as_slice()).pop(),
     }
 }
 

@@ -41,6 +41,7 @@ fn reported(host: HostStanding, phase: PlacementPhase, message: &str) -> HostSta
         runs: true,
         endpoints: None,
         copy: None,
+        rollout: None,
         rolls_out: false,
         desired: None,
         scaled_by: None,

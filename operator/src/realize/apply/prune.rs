@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
     health::Health,
-    workload::{Departure, references},
+    workload::{Departure, VolumePolicy, references},
 };
 
 use super::Round;
@@ -85,6 +85,7 @@ impl Round<'_> {
                 .manifests
                 .iter()
                 .all(|manifest| manifest.id() != id.manifest())
+                && !self.verified.keeps_external(&id.manifest())
         });
         // A missing object may be the successor of a leftover.
         let is_missing = |built: &BuiltObject| {
@@ -100,9 +101,12 @@ impl Round<'_> {
             .then(|| "all objects are applied".to_owned())
             .or_else(|| self.unready_sibling())
             .or_else(|| self.unready_successor(objects));
+        let unstable = self.verified.fallback().map(|_| "the revision is stable");
         let mut due = BTreeSet::new();
         for id in leftovers {
-            match self.why_needed(&id, unready.as_deref()).await {
+            // Old pods would answer in the place of the revision under test. A rollback needs all other objects as they were.
+            let unstable = unstable.filter(|_| id.group_kind().pod_pointer().is_none());
+            match self.why_needed(&id, unready.as_deref().or(unstable)).await {
                 Some(until) => self
                     .findings
                     .lingering
@@ -212,6 +216,8 @@ impl Round<'_> {
         let volumes = self.verified.spec().volumes;
         let policy = if departure == Departure::Moved {
             volumes.on_move
+        } else if self.verified.is_unsettled() {
+            VolumePolicy::Retain
         } else {
             volumes.on_delete
         };

@@ -11,8 +11,9 @@ use hanse_core::{
     jurisdiction::allows,
     level::Level,
     mutation::{Mutation, is_on},
+    rollout::Assignment,
     slice::{AssignedPlacement, Slice},
-    workload::{FenceImage, Manifest, Mode, Share, SpecError, Values, WorkloadSpec},
+    workload::{FenceImage, Manifest, ManifestId, Mode, Share, SpecError, Values, WorkloadSpec},
 };
 
 use crate::{realize::objects::inventory::Inventory, seal::SealError};
@@ -61,6 +62,14 @@ pub(crate) struct Verified<'a> {
     guest: bool,
     is_strict: bool,
     fence: Option<Fence<'a>>,
+    /// The leader's word about the revision, with `spec.rollout`.
+    assignment: Option<Assignment>,
+    /// The number of the author's newest revision.
+    newest: u32,
+    /// Whether the signed command has an earlier revision too.
+    has_choice: bool,
+    /// The external resources of the author's newest revision, with `spec.rollout`.
+    externals: Vec<ManifestId>,
 }
 
 /// The inputs for the fence sidecar of a workload's pods.
@@ -140,6 +149,35 @@ impl<'a> Verified<'a> {
         needs && !is_on(Mutation::CheckVersion)
     }
 
+    /// The assignment, if most voters must certify it before it is applied.
+    pub(crate) fn uncertified_assignment(&self) -> Option<Assignment> {
+        let certified = self
+            .inventory
+            .as_ref()
+            .and_then(|inventory| inventory.rollout);
+        let is_open = |given: &Assignment| self.has_choice || given.test.is_some();
+        self.assignment
+            .filter(|given| is_open(given) && certified != Some(*given))
+            .filter(|_| !is_on(Mutation::CheckRevision))
+    }
+
+    /// Whether this revision may still be rolled back, or is the result of a rollback. Nobody has then asked to delete a claim.
+    pub(crate) fn is_unsettled(&self) -> bool {
+        self.assignment
+            .is_some_and(|given| given.stable != self.newest)
+    }
+
+    /// Whether the author's newest revision has this external resource. A rollback must not delete a bucket or a database.
+    pub(crate) fn keeps_external(&self, id: &ManifestId) -> bool {
+        self.externals.contains(id)
+    }
+
+    /// The stable revision, if this host applies a newer revision.
+    pub(crate) fn fallback(&self) -> Option<u32> {
+        let stable = self.assignment.map(|given| given.stable);
+        stable.filter(|stable| *stable != self.written.revision())
+    }
+
     /// Sets the record of a guest that its inventory gets.
     pub(crate) fn set_stay(&mut self, stay: Stay) {
         self.inventory.get_or_insert_default().stay = stay;
@@ -148,6 +186,14 @@ impl<'a> Verified<'a> {
     /// The workload's inventory from earlier rounds, with the epoch and the command of this placement.
     pub(crate) fn take_inventory(&mut self) -> Inventory {
         let mut inventory = self.inventory.take().unwrap_or_default();
+        if inventory.rollout != self.assignment {
+            inventory.failed_gate = None;
+        }
+        inventory.rollout = self.assignment;
+        if inventory.objects.is_empty() {
+            let restarts = self.placement.restarts.as_ref();
+            inventory.restarted = restarts.and_then(|restarts| Some(restarts.pod.as_ref()?.epoch));
+        }
         let AssignedPlacement { epoch, proof, .. } = self.placement;
         inventory.epoch = *epoch;
         inventory.bundle.clone_from(&self.written.bundle);
@@ -215,13 +261,29 @@ pub(crate) enum Refusal {
         given: u64,
         applied: u64,
     },
+    #[error("its author's command has no revision {0}")]
+    UnknownRevision(u32),
     #[error("epoch {given} is older than epoch {applied}, which was applied here already")]
     Stale { given: Epoch, applied: Epoch },
 }
 
 /// Every check that a host makes by itself, independently of the plan.
 pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
-    let mut spec = proven_spec(&asked)?;
+    let signed = proven_spec(&asked)?;
+    let (newest, has_choice) = (
+        signed.revision(),
+        signed.earlier_revisions().next().is_some(),
+    );
+    let assignment = signed.rollout.as_ref().map(|_| {
+        let given = asked.placement.rollout.as_deref().copied();
+        given.unwrap_or_else(|| Assignment::settled(newest))
+    });
+    let externals = signed
+        .manifests
+        .iter()
+        .filter(|manifest| has_choice && manifest.is_external());
+    let externals = externals.map(Manifest::id).collect();
+    let mut spec = at_due_revision(signed, assignment, asked.inventory.as_ref())?;
     let Dereferenced {
         key,
         placement,
@@ -295,7 +357,29 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         overridden,
         added,
         consent,
+        assignment,
+        newest,
+        has_choice,
+        externals,
     })
+}
+
+/// The specification at the assigned revision, or at the stable revision after a gate has failed here.
+fn at_due_revision(
+    signed: WorkloadSpec,
+    assignment: Option<Assignment>,
+    inventory: Option<&Inventory>,
+) -> Result<WorkloadSpec, Refusal> {
+    let Some(assignment) = assignment else {
+        return Ok(signed);
+    };
+    let has_failed = inventory.is_some_and(|inventory| inventory.failure_in(&assignment).is_some());
+    let revision = match assignment.test {
+        Some(test) if test.reverts && has_failed => assignment.stable,
+        Some(_) | None => assignment.revision,
+    };
+    let spec = signed.at_revision(revision);
+    spec.ok_or(Refusal::UnknownRevision(revision))
 }
 
 /// The role for the data. Only a placement that runs is the primary.

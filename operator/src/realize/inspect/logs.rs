@@ -13,8 +13,10 @@ use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use kube::{Resource as _, api::LogParams, core::Request};
 use tokio::time::{Instant, timeout_at};
 
-use super::listing::Scope;
-use crate::{cluster::Cluster, realize::objects::applier::impersonate};
+use crate::{
+    cluster::Cluster,
+    realize::objects::{applier::impersonate, scope::Scope},
+};
 
 /// The bytes of lines in a page, shared equally by its containers.
 const PAGE_BYTES: usize = 256 * 1024;

@@ -50,6 +50,14 @@ impl<'a> Inventories<'a> {
             .unwrap_or_default()
     }
 
+    /// The objects that Hanse applied for a workload, as the watches have them.
+    pub(crate) fn live_objects(&self, key: &WorkloadKey, live: &Live) -> Vec<serde_json::Value> {
+        let ids = self.marked(key).into_iter();
+        ids.filter(|(id, _)| live.is_of(id, key))
+            .filter_map(|(id, _)| live.get(&id))
+            .collect()
+    }
+
     /// Reads the inventories that earlier processes stored, and watches their objects. Retries until all are read.
     pub(crate) async fn read_all(&self, live: &Live) {
         let mut failures = 0;

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hanse_core::{
     grant::Stay,
     id::{Epoch, FederationId, Generation, PublicKey, WorkloadKey},
+    rollout::Assignment,
     slice::FederationView,
     workload::{Bundle, GroupKind, ScalePath, Stop},
 };
@@ -63,6 +64,15 @@ pub(crate) struct Inventory {
     /// The usage and the notice of a guest.
     #[serde(default, skip_serializing_if = "is_blank")]
     pub(crate) stay: Stay,
+    /// The revision that most voters certified last, with `spec.rollout`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rollout: Option<Assignment>,
+    /// The gate that failed in the test of `rollout`, so that a restart of the operator does not apply that revision again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failed_gate: Option<String>,
+    /// The last request to restart a pod that was carried out, or that is older than the workload's pods here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) restarted: Option<Epoch>,
     /// Whether it is stored in format 1, so that its objects may still have the marks of that format.
     #[serde(skip)]
     pub(crate) needs_migration: bool,
@@ -91,6 +101,12 @@ impl Inventory {
         if self.epoch_in(&federation.id) < Epoch(began) {
             self.signed.clear();
         }
+    }
+
+    /// The gate that has failed here in the test that `assignment` asks for.
+    pub(crate) fn failure_in(&self, assignment: &Assignment) -> Option<&str> {
+        let is_same = self.rollout.as_ref() == Some(assignment);
+        self.failed_gate.as_deref().filter(|_| is_same)
     }
 
     /// The kinds to watch, each with the version to watch it in.

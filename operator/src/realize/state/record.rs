@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use hanse_core::{
     data::{Orders, Role},
     id::{Digest, Epoch, Generation},
+    rollout::{Assignment, Restarts},
     slice::AssignedPlacement,
     workload::Share,
 };
@@ -20,6 +21,8 @@ pub(crate) struct Record {
     share: Share,
     role: Option<Role>,
     orders: Orders,
+    rollout: Option<Box<Assignment>>,
+    restarts: Option<Box<Restarts>>,
     pub(crate) objects: BTreeMap<ObjectId, Digest>,
     /// Whether the namespace and the inventory are as this decision needs them.
     pub(crate) prepared: bool,
@@ -38,6 +41,8 @@ impl Record {
             share: placement.share.clone(),
             role: placement.role,
             orders: placement.orders,
+            rollout: placement.rollout.clone(),
+            restarts: placement.restarts.clone(),
             objects: BTreeMap::new(),
             prepared: false,
             left: Vec::new(),
@@ -63,7 +68,11 @@ impl Record {
     pub(crate) fn or(self, wanted: Self) -> Self {
         let decision =
             |record: &Self| (record.epoch, record.generation, record.role, record.orders);
-        if decision(&self) == decision(&wanted) && self.share == wanted.share {
+        if decision(&self) == decision(&wanted)
+            && self.share == wanted.share
+            && self.rollout == wanted.rollout
+            && self.restarts == wanted.restarts
+        {
             self
         } else {
             wanted

@@ -7,6 +7,7 @@ use hanse_core::{
     grant::{Notice, Stay},
     health::bounded,
     id::{Epoch, FederationId, Generation, PrivateKey, WorkloadKey},
+    rollout::RevisionReport,
     slice::{PlacementPhase, PlacementReport},
     traffic::{Endpoint, SignedEndpoints},
 };
@@ -43,6 +44,9 @@ pub(super) struct Surroundings {
     pub(super) unwritable: Option<String>,
     pub(super) copy: Option<Box<CopyReport>>,
     pub(super) host_names: Option<HostNames>,
+    pub(super) rollout: Option<Box<RevisionReport>>,
+    /// Whether the pods here failed a gate, so that name servers should prefer other hosts.
+    pub(super) is_withdrawn: bool,
 }
 
 /// The targets of a workload by host name, and the key that signs their addresses.
@@ -79,10 +83,16 @@ pub(super) fn build(
         report.ready = 0;
         report.message = bounded(format!("{cause}; {}", report.message).trim_end_matches("; "));
     }
-    if let Some(host_names) = surroundings.host_names {
+    if let Some(mut host_names) = surroundings.host_names {
+        if surroundings.is_withdrawn {
+            for target in host_names.targets.values_mut() {
+                target.ready = Some(0);
+            }
+        }
         add_endpoints(&mut report, key, host_names);
     }
     report.copy = surroundings.copy;
+    report.rollout = surroundings.rollout;
     report
 }
 
@@ -96,6 +106,7 @@ pub(super) fn of_removal(epoch: Epoch) -> PlacementReport {
         runs: true,
         endpoints: None,
         copy: None,
+        rollout: None,
         rolls_out: false,
         desired: None,
         scaled_by: None,

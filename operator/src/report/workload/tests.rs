@@ -27,6 +27,7 @@ fn workload(hosts: &[Host], diagnosis: Diagnosis) -> OwnedWorkload {
             runs: true,
             endpoints: None,
             copy: None,
+            rollout: None,
             rolls_out: false,
             desired: None,
             scaled_by: None,

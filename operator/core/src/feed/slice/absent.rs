@@ -73,6 +73,8 @@ mod tests {
             home: "acme-1".parse().unwrap(),
             completed: BTreeMap::new(),
             failed: BTreeMap::new(),
+            rollout: None,
+            restarts: None,
             ..AssignedPlacement::default()
         };
         let absent = |phase, epoch, ready| {
@@ -84,6 +86,7 @@ mod tests {
                 runs: true,
                 endpoints: None,
                 copy: None,
+                rollout: None,
                 rolls_out: false,
                 desired: None,
                 scaled_by: None,

@@ -11,6 +11,7 @@ use crate::{
     data::Lineage,
     id::{Generation, MemberName, WorkloadKey},
     level::Level,
+    rollout::Progress,
     schedule::{Diagnosis, Shortage},
     shared,
     workload::WorkloadSpec,
@@ -43,6 +44,9 @@ pub struct OwnedWorkload {
     /// Where its data is, with `spec.data`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lineage: Option<Lineage>,
+    /// Its rollout, with `spec.rollout`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Box<Progress>>,
 }
 
 impl OwnedWorkload {
@@ -84,6 +88,8 @@ struct Sent {
     shortage: Option<Arc<Shortage>>,
     #[serde(default)]
     lineage: Option<Lineage>,
+    #[serde(default)]
+    rollout: Option<Box<Progress>>,
 }
 
 impl TryFrom<Sent> for OwnedWorkload {
@@ -102,6 +108,7 @@ impl TryFrom<Sent> for OwnedWorkload {
             diagnosis: sent.diagnosis,
             shortage: sent.shortage,
             lineage: sent.lineage,
+            rollout: sent.rollout,
         })
     }
 }

@@ -19,6 +19,7 @@ use crate::{
     command::Failure,
     data::{Lineage, Orders, Role},
     id::{Digest, Epoch, Generation, MemberName, WorkloadKey},
+    rollout::{Assignment, Progress, Restarts},
     schedule::{Diagnosis, Shortage},
     workload::{ManifestId, Share},
 };
@@ -227,6 +228,10 @@ pub(super) struct PlacementPart {
     completed: BTreeMap<ManifestId, Digest>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     failed: BTreeMap<ManifestId, Failure>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rollout: Option<Box<Assignment>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restarts: Option<Box<Restarts>>,
 }
 
 impl Row for AssignedPlacement {
@@ -245,6 +250,8 @@ impl Row for AssignedPlacement {
             orders: self.orders,
             completed: self.completed.clone(),
             failed: self.failed.clone(),
+            rollout: self.rollout.clone(),
+            restarts: self.restarts.clone(),
         }
     }
 
@@ -260,6 +267,8 @@ impl Row for AssignedPlacement {
             home: self.home.clone(),
             completed: part.completed,
             failed: part.failed,
+            rollout: part.rollout,
+            restarts: part.restarts,
         }
     }
 }
@@ -275,6 +284,8 @@ pub(super) struct WorkloadPart {
     shortage: Option<Arc<Shortage>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lineage: Option<Lineage>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rollout: Option<Box<Progress>>,
 }
 
 impl Row for OwnedWorkload {
@@ -291,6 +302,7 @@ impl Row for OwnedWorkload {
             diagnosis: self.diagnosis.clone(),
             shortage: self.shortage.clone(),
             lineage: self.lineage.clone(),
+            rollout: self.rollout.clone(),
         }
     }
 
@@ -306,6 +318,7 @@ impl Row for OwnedWorkload {
             diagnosis: part.diagnosis,
             shortage: part.shortage,
             lineage: part.lineage,
+            rollout: part.rollout,
         }
     }
 }

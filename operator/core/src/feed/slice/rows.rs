@@ -92,7 +92,13 @@ pub(crate) fn placement(
         let epoch = state.prepared.get(key, member)?;
         Some((workload.spec.counts().idle(), *epoch, true))
     };
-    let (share, epoch, prepared) = placed.or_else(prepared)?;
+    let (mut share, epoch, prepared) = placed.or_else(prepared)?;
+    if workload.rollout.is_some() {
+        state.complete_share(key, member, &mut share);
+        if prepared {
+            share = share.idle();
+        }
+    }
     Some(Arc::new(AssignedPlacement {
         share,
         epoch,
@@ -104,6 +110,8 @@ pub(crate) fn placement(
         home: workload.home.clone(),
         completed: completed(workload, member),
         failed: failed(workload, member),
+        rollout: state.assigned_revision(key, member).map(Box::new),
+        restarts: workload.restarts.clone(),
     }))
 }
 
@@ -140,7 +148,8 @@ pub(super) fn workload(
     let row = state.workloads.get(key)?;
     Some(Arc::new(OwnedWorkload {
         proof: row.proof.clone(),
-        spec: row.spec.clone(),
+        spec: row.newest().clone(),
+        rollout: { row.rollout.as_ref() }.map(|rollout| rollout.progress.clone().into()),
         generation: row.generation,
         home: row.home.clone(),
         born: row.born,

@@ -67,6 +67,7 @@ impl State {
         match command {
             Command::PutWorkload { key, .. }
             | Command::RemoveWorkload { key, .. }
+            | Command::Steer { workload: key, .. }
             | Command::DecideData { workload: key, .. } => Permission::of(
                 key.owner == member.owner,
                 format!("workload '{key}'"),
@@ -144,6 +145,8 @@ impl State {
             | Command::PublishGrants { .. }
             | Command::PublishKinds { .. }
             | Command::PublishForbiddenKinds { .. }
+            // A verdict counts only for its issuer, and only if the issuer is in an opened stage.
+            | Command::Judge { .. }
             | Command::ConfirmRemoval { .. } => Permission::of(true, "", ""),
         }
     }

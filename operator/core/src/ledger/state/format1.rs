@@ -171,6 +171,8 @@ fn workload(index: u64, home: MemberName, signed: &SignedCommand, spec: Workload
         failed: BTreeMap::new(),
         avoided: BTreeMap::new(),
         lineage: None,
+        rollout: None,
+        restarts: None,
     }
 }
 

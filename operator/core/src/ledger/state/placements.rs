@@ -39,6 +39,7 @@ impl State {
         if let Some(author) = author {
             self.note_revoked_primaries(&author.leader, &changes);
         }
+        let rollouts = self.rollouts_in(&changes);
         // Removals first: a `Single` that moves is removed from one member before it is placed on another.
         let (removals, placements): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|row| row.share.is_none());
@@ -57,6 +58,7 @@ impl State {
                 if was_placed {
                     self.demote(index, &row);
                 }
+                self.leave_stage(&row);
             }
         }
         for row in placements {
@@ -65,6 +67,9 @@ impl State {
                 self.promote(index, &row);
                 self.place(index, row);
             }
+        }
+        for workload in &rollouts {
+            self.advance_rollout(workload);
         }
         Ok(())
     }
@@ -197,6 +202,7 @@ impl State {
         self.prepared.remove(&workload, &member);
         if let Some(workload) = self.workloads.get_mut(&workload) {
             workload.avoided.remove(&member);
+            workload.note_running(&member);
         }
         let row = Placement {
             share: share.unwrap_or_default(),

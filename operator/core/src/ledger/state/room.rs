@@ -109,6 +109,8 @@ pub(super) fn check_bytes(signed: &SignedCommand, command: &Command) -> Result<(
             | Command::PublishForbiddenKinds { .. }
             | Command::Complete { .. }
             | Command::Fail { .. }
+            | Command::Judge { .. }
+            | Command::Steer { .. }
     );
     if has_a_bound && signed.body.len() > MAX_OTHER_BYTES {
         return Err(Rejection::Invalid {

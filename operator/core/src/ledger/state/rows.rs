@@ -18,6 +18,7 @@ use crate::{
     keyring::Link,
     level::Level,
     reason::Reason,
+    rollout::{Progress, Restarts},
     shared,
     voucher::Voucher,
     workload::{GroupKind, ManifestId, Share, Versions, WorkloadSpec, is_default},
@@ -219,7 +220,7 @@ pub struct Invitation {
 pub struct Workload {
     /// The command that last changed it, with its author's signature. A host verifies it before it applies anything.
     pub proof: Arc<SignedCommand>,
-    /// The specification in `proof`.
+    /// The specification in `proof`, at its stable revision. The planner plans on it, so a revision under test moves nothing.
     pub spec: Arc<WorkloadSpec>,
     /// The member whose API server received the last change.
     pub home: MemberName,
@@ -240,6 +241,45 @@ pub struct Workload {
     pub longest_grace: u32,
     /// Where its data is, with `spec.data`.
     pub lineage: Option<Lineage>,
+    /// Its rollout, with `spec.rollout`.
+    pub rollout: Option<Box<Rollout>>,
+    /// The restarts that its owner asked for.
+    pub restarts: Option<Box<Restarts>>,
+}
+
+/// The rollout of a workload.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Rollout {
+    /// The specification in the workload's `proof`.
+    pub newest: Arc<WorkloadSpec>,
+    /// Its stages and verdicts.
+    pub progress: Progress,
+}
+
+impl Workload {
+    /// The specification in `proof`.
+    #[must_use]
+    pub fn newest(&self) -> &Arc<WorkloadSpec> {
+        self.rollout
+            .as_ref()
+            .map_or(&self.spec, |rollout| &rollout.newest)
+    }
+
+    /// Whether `member` runs a revision that is not stable yet.
+    pub(crate) fn is_testing(&self, member: &MemberName) -> bool {
+        self.rollout
+            .as_ref()
+            .is_some_and(|rollout| rollout.progress.hosts.contains_key(member))
+    }
+}
+
+/// The specification at a revision, held once. `None` if the revision is not kept.
+pub(super) fn at_revision(newest: &Arc<WorkloadSpec>, revision: u32) -> Option<Arc<WorkloadSpec>> {
+    if revision == newest.revision() {
+        return Some(newest.clone());
+    }
+    newest.at_revision(revision).map(shared::spec)
 }
 
 /// The record that an object has completed.
@@ -283,6 +323,10 @@ struct StoredWorkload {
     longest_grace: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lineage: Option<Lineage>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rollout: Option<Progress>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restarts: Option<Box<Restarts>>,
 }
 
 impl From<Workload> for StoredWorkload {
@@ -299,6 +343,8 @@ impl From<Workload> for StoredWorkload {
             avoided,
             longest_grace,
             lineage,
+            rollout,
+            restarts,
         }: Workload,
     ) -> Self {
         Self {
@@ -312,6 +358,8 @@ impl From<Workload> for StoredWorkload {
             avoided,
             longest_grace,
             lineage,
+            rollout: rollout.map(|rollout| rollout.progress),
+            restarts,
         }
     }
 }
@@ -319,8 +367,15 @@ impl From<Workload> for StoredWorkload {
 impl TryFrom<StoredWorkload> for Workload {
     type Error = String;
     fn try_from(stored: StoredWorkload) -> Result<Self, String> {
+        let newest = shared::spec_in(stored.proof.read())?;
+        let stable = stored.rollout.as_ref().map(|progress| progress.stable);
+        let spec = at_revision(&newest, stable.unwrap_or_else(|| newest.revision()));
         Ok(Self {
-            spec: shared::spec_in(stored.proof.read())?,
+            spec: spec.ok_or("the proof of a workload lacks its stable revision")?,
+            rollout: stored
+                .rollout
+                .map(|progress| Box::new(Rollout { newest, progress })),
+            restarts: stored.restarts,
             proof: stored.proof,
             home: stored.home,
             generation: stored.generation,

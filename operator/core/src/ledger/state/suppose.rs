@@ -54,7 +54,7 @@ impl State {
         let _ = self.fence(index, &lost);
     }
 
-    /// `PutWorkload`, on top of the current generation.
+    /// `PutWorkload`, on top of the current generation, and the end of its rollout.
     pub(crate) fn suppose_put(
         &mut self,
         home: MemberName,
@@ -72,8 +72,11 @@ impl State {
         // Nobody's signature: a host would refuse the row, and none gets it.
         let nobody = PrivateKey::from_seed(&[0; 32]);
         let signed = SignedCommand::sign(&FederationId([0; 16]), &nobody, 0, &command);
-        self.put_workload(index, home, &signed, key, base, spec.clone())
-            .map(drop)
+        self.put_workload(index, home, &signed, key, base, spec.clone())?;
+        if let Some(row) = self.workloads.get_mut(key) {
+            row.settle();
+        }
+        Ok(())
     }
 
     /// `ConfirmRemoval` of everything, by every member that holds its lease.

@@ -33,6 +33,7 @@ mod outages;
 mod permissions;
 mod placements;
 mod properties;
+mod rollouts;
 mod slices;
 mod succession;
 mod terms;

@@ -175,7 +175,7 @@ impl State {
             && self
                 .workloads
                 .get(key)
-                .is_some_and(|row| row.spec.has_clear_values())
+                .is_some_and(|row| row.newest().has_clear_values())
         {
             self.trust.erase_up_to = self.index;
         }

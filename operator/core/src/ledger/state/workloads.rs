@@ -54,7 +54,7 @@ impl State {
         let is_signed = |row: &Workload| {
             self.level < Level::TRUST || row.home != home || row.proof.issuer == signed.issuer
         };
-        if let Some(workload) = existing.filter(|row| *row.spec == spec && is_signed(row)) {
+        if let Some(workload) = existing.filter(|row| **row.newest() == spec && is_signed(row)) {
             // The same specification from another author changes nothing.
             return Ok(workload.generation.0);
         }
@@ -63,6 +63,8 @@ impl State {
             return Err(Rejection::Conflict { base, current });
         }
         self.check_room(key, existing, signed)?;
+        let spec = shared::spec(spec);
+        let (stable, rollout) = self.rollout_after_edit(index, key, existing, &spec)?;
         let becomes_single = existing.is_some_and(|row| {
             row.spec.placement.mode != Mode::Single && spec.placement.mode == Mode::Single
         });
@@ -81,7 +83,9 @@ impl State {
             failed: failed.unwrap_or_default(),
             proof: shared::command(signed.clone()),
             longest_grace,
-            spec: shared::spec(spec),
+            spec: stable,
+            rollout,
+            restarts: existing.and_then(|row| row.restarts.clone()),
             home,
             generation: Generation(index),
             born: existing.map_or(Generation(index), |row| row.born),
@@ -95,11 +99,12 @@ impl State {
         }
         self.remove_companions(index, key, &dropped, false)?;
         self.trust.tombstones.remove(key);
-        if !workload.spec.has_clear_values() {
+        if !spec.has_clear_values() {
             self.erase_clear_values(key);
         }
         self.workloads.insert(key.clone(), workload);
         self.edit_lineage(index, key);
+        self.advance_rollout(key);
         Ok(index)
     }
 
@@ -159,7 +164,7 @@ impl State {
             return Ok(());
         };
         for (id, manifest) in objects {
-            if is_manifest(&workload.spec, &id, &manifest) {
+            if is_manifest(workload.newest(), &id, &manifest) {
                 // It was noted as failed when its member was lost, and went on running there.
                 workload.failed.remove(&id);
                 let completion = workload.completed.entry(id).or_insert(Completion {
@@ -181,7 +186,7 @@ impl State {
     ) -> Result<(), Rejection> {
         if let Some(workload) = self.workloads.get_mut(key) {
             for (id, failure) in objects {
-                if is_manifest(&workload.spec, &id, &failure.manifest) {
+                if is_manifest(workload.newest(), &id, &failure.manifest) {
                     workload.note_failure(member, id, &failure);
                 }
             }
@@ -213,10 +218,13 @@ impl State {
         if self.level < Level::TASKS_FAIL || !is_interrupted || is_newer {
             return;
         }
-        let spec = workload.spec.clone();
+        let spec = workload.newest().clone();
         for manifest in spec.manifests.iter().filter(|it| it.is_tried_once()) {
             let (id, manifest) = (manifest.id(), manifest.digest());
-            if share.runs_task(&id) && !workload.completed.contains_key(&id) {
+            // A task of a revision under test runs only in a host of that revision.
+            let is_here = workload.is_testing(&row.member)
+                || workload.spec.manifests.iter().any(|task| task.id() == id);
+            if is_here && share.runs_task(&id) && !workload.completed.contains_key(&id) {
                 let message = format!(
                     "may have started in {}, and its `backoffLimit` of 0 allows no second try: {}",
                     row.member, row.reason
@@ -298,7 +306,8 @@ fn completions_after_edit(
         let is_skipped = match (hook.run_on(), existing) {
             (Some(RunOn::Upgrade), None) => true,
             (Some(RunOn::Install), Some(row)) => {
-                row.completed.contains_key(&id) || row.spec.manifests.iter().all(|it| it.id() != id)
+                row.completed.contains_key(&id)
+                    || row.newest().manifests.iter().all(|it| it.id() != id)
             }
             _ => false,
         };

@@ -460,6 +460,8 @@ fn place_single(state: &mut State, grace_seconds: Option<u32>) {
         failed: BTreeMap::new(),
         avoided: BTreeMap::new(),
         lineage: None,
+        rollout: None,
+        restarts: None,
     };
     state.workloads.insert(key.clone(), workload);
     let placement = Placement {

@@ -40,6 +40,7 @@ fn strict() -> HostRules {
         annotations: Some(["external-dns.alpha.kubernetes.io/*".into(), "team".into()].into()),
         notice_seconds: Some(5),
         visibility: Visibility::Logs,
+        metrics: false,
     }
 }
 

@@ -27,6 +27,8 @@ pub struct HostRules {
     pub notice_seconds: Option<u32>,
     /// The information that the guest may read here.
     pub visibility: Visibility,
+    /// Whether the guest's rollouts may query this host's Prometheus.
+    pub metrics: bool,
 }
 
 /// The information about its workloads that a guest may read in a host, from least to most.
@@ -71,6 +73,14 @@ impl Hosting {
         lowest
             .filter(|_| !self.is_partial)
             .unwrap_or(Visibility::None)
+    }
+
+    /// Whether a guest's rollout may query this host's Prometheus: all grants for its namespace say so.
+    #[must_use]
+    pub fn allows_metrics(&self, workload: &WorkloadKey) -> bool {
+        let grants = self.grants.iter();
+        let about = grants.filter(|(grant, _)| grant.is_about(workload));
+        !self.is_partial && about.map(|(_, rules)| rules.metrics).min() == Some(true)
     }
 
     /// Whether each kind has a grant. While an edit takes a workload to another grant, it has objects under both.

@@ -419,6 +419,7 @@ fn a_placement_is_as_good_as_its_worst_object() {
         runs,
         endpoints: None,
         copy: None,
+        rollout: None,
         rolls_out: false,
         desired: None,
         scaled_by: None,

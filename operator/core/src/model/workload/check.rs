@@ -32,6 +32,7 @@ impl WorkloadSpec {
         self.placement.check_affinity()?;
         check_overrides(&self.manifests, &self.overrides)?;
         self.check_health_rules()?;
+        self.check_rollout()?;
         self.check_size()
     }
 
@@ -42,6 +43,7 @@ impl WorkloadSpec {
         self.placement.check_domicile()?;
         self.check_schedules()?;
         self.check_parts()?;
+        self.check_gates()?;
         self.check_stops(false)?;
         self.manifests.iter().try_for_each(|manifest| {
             manifest.own_on_immutable()?;

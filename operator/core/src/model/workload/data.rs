@@ -91,7 +91,8 @@ impl DataRules {
     }
 }
 
-fn parsed(text: Option<&str>) -> Option<Duration> {
+/// A duration such as `90s`, from one second to a week.
+pub(super) fn parsed(text: Option<&str>) -> Option<Duration> {
     let text = text?;
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let seconds = match unit {
@@ -129,7 +130,8 @@ impl WorkloadSpec {
     }
 
     /// Whether the data driver starts and stops this manifest.
-    pub(crate) fn is_driven(&self, manifest: &Manifest) -> bool {
+    #[must_use]
+    pub fn is_driven(&self, manifest: &Manifest) -> bool {
         let driven = self
             .data
             .as_ref()

@@ -17,7 +17,9 @@ impl WorkloadSpec {
     /// Sets the edition for a federation at `level`. `stored` is the specification in the ledger.
     pub fn choose_edition(&mut self, stored: Option<&Self>, level: Level) {
         self.edition = Level::FIRST;
-        let is_required = self.bundle.is_some() || self.check_edition().is_err();
+        // An earlier revision may be affected by the edition.
+        let is_required =
+            self.bundle.is_some() || self.rollout.is_some() || self.check_edition().is_err();
         if !(is_required || level >= Level::EDITIONS && self.is_affected_by_edition()) {
             return;
         }

@@ -97,6 +97,8 @@ pub enum SpecError {
     Unfenced { object: String, why: &'static str },
     #[error("`data` {0}")]
     Data(String),
+    #[error("`rollout` {0}")]
+    Rollout(String),
     #[error("`manifests` must have 1 to {MAX_MANIFESTS} items, not {0}")]
     ManifestCount(usize),
     #[error("`placement.replicas` must be 0, 1 or absent with mode 'Single', not {0}")]
@@ -175,4 +177,10 @@ pub enum SpecError {
     LongDomicile(usize),
     #[error("the specification must be at most {MAX_SPEC_BYTES} bytes of JSON, not {0}")]
     TooLarge(usize),
+}
+
+impl SpecError {
+    pub(super) fn rollout(phrase: &str) -> Self {
+        Self::Rollout(phrase.to_owned())
+    }
 }

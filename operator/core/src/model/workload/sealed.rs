@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Manifest, Override, WorkloadSpec};
+use super::{Manifest, Override, WorkloadSpec, revisions::Kept};
 use crate::{id::Digest, json::Json};
 
 /// The annotation of a `ConfigMap` whose values are sealed too: `"true"`.
@@ -75,7 +75,7 @@ impl Manifest {
         can_refer.then(|| self.annotation(REFERENCE_ANNOTATION))?
     }
 
-    fn is_secret(&self) -> bool {
+    pub(super) fn is_secret(&self) -> bool {
         self.api_version == "v1"
             && (self.kind == "Secret"
                 || self.kind == "ConfigMap"
@@ -88,7 +88,13 @@ impl WorkloadSpec {
     /// Whether it is sealed: it has an object with secret values, or followers, whose password is derived from the circle's key.
     #[must_use]
     pub fn has_secrets(&self) -> bool {
-        self.data.is_some() || self.manifests.iter().any(Manifest::is_secret)
+        let mut earlier = self
+            .earlier()
+            .iter()
+            .flat_map(|revision| &revision.manifests);
+        self.data.is_some()
+            || self.manifests.iter().any(Manifest::is_secret)
+            || earlier.any(|kept| matches!(kept, Kept::Own(manifest) if manifest.is_secret()))
     }
 
     /// Whether it has values that are not sealed.
@@ -156,22 +162,55 @@ impl WorkloadSpec {
     }
 
     fn visit_values(&mut self, visit: &mut Visitor<'_>) {
-        for manifest in self.manifests.iter_mut().filter(|it| it.is_secret()) {
-            let mut object = Value::from(manifest.object());
-            visit_part(&mut object, "", &manifest.id().to_string(), visit);
-            // Its kind and name are as before.
-            if let Ok(changed) = object.try_into() {
-                *manifest = changed;
-            }
+        for manifest in &mut self.manifests {
+            visit_manifest(manifest, "", visit);
         }
-        for (number, change) in self.overrides.iter_mut().enumerate() {
-            if self
-                .manifests
-                .iter()
-                .any(|it| it.is_secret() && change.targets(it))
-            {
-                visit_override(change, &format!("overrides/{number}"), visit);
+        let manifests: Vec<_> = self.manifests.iter().collect();
+        visit_overrides(&mut self.overrides, &manifests, "", visit);
+        for revision in self.revisions.iter_mut().flat_map(|all| &mut all.earlier) {
+            let prefix = format!("revisions/{}/", revision.number);
+            for kept in &mut revision.manifests {
+                if let Kept::Own(manifest) = kept {
+                    visit_manifest(manifest, &prefix, visit);
+                }
             }
+            let kept = revision.manifests.iter();
+            let manifests: Vec<_> = kept
+                .filter_map(|kept| kept.resolve(&self.manifests))
+                .collect();
+            visit_overrides(&mut revision.overrides, &manifests, &prefix, visit);
+        }
+    }
+}
+
+fn visit_manifest(manifest: &mut Manifest, prefix: &str, visit: &mut Visitor<'_>) {
+    if !manifest.is_secret() {
+        return;
+    }
+    let mut object = Value::from(manifest.object());
+    visit_part(
+        &mut object,
+        "",
+        &format!("{prefix}{}", manifest.id()),
+        visit,
+    );
+    // Its kind and name are as before.
+    if let Ok(changed) = object.try_into() {
+        *manifest = changed;
+    }
+}
+
+/// Visits the overrides that are for a secret object among `manifests`.
+fn visit_overrides(
+    overrides: &mut [Override],
+    manifests: &[&Manifest],
+    prefix: &str,
+    visit: &mut Visitor<'_>,
+) {
+    for (number, change) in overrides.iter_mut().enumerate() {
+        let mut manifests = manifests.iter();
+        if manifests.any(|manifest| manifest.is_secret() && change.targets(manifest)) {
+            visit_override(change, &format!("{prefix}overrides/{number}"), visit);
         }
     }
 }

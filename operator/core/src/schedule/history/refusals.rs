@@ -36,7 +36,10 @@ impl Refusals {
             return;
         };
         let reports = input.reports.of(key);
-        let reports = reports.filter(|(member, _)| input.refusal(key, workload, member).is_some());
+        // The gates judge a host that tests a revision.
+        let reports = reports.filter(|(member, _)| {
+            !workload.is_testing(member) && input.refusal(key, workload, member).is_some()
+        });
         let since = |(member, _): (&MemberName, _)| {
             let known = refused.get(member);
             let known = known.filter(|(generation, _)| *generation == workload.generation);

@@ -75,7 +75,10 @@ impl Unready {
             return;
         };
         let generation = workload.generation;
-        let rows = input.state.placements.of(key).filter_map(|(name, row)| {
+        // The gates judge a host that tests a revision.
+        let rows = input.state.placements.of(key);
+        let rows = rows.filter(|(name, _)| !workload.is_testing(name));
+        let rows = rows.filter_map(|(name, row)| {
             let known = known.get(name).filter(|it| it.generation == generation);
             let report = input.reports.get(key, name);
             let Some(report) = report.filter(|it| it.generation == generation) else {

@@ -43,6 +43,7 @@ impl Hosts {
                 runs: !refuses || self.still_runs,
                 endpoints: None,
                 copy: None,
+                rollout: None,
                 rolls_out: false,
                 desired: None,
                 scaled_by: None,

@@ -80,6 +80,7 @@ fn owned(generation: u64, replicas: u32) -> OwnedWorkload {
         diagnosis: Diagnosis::default(),
         shortage: None,
         lineage: None,
+        rollout: None,
     }
 }
 

@@ -92,6 +92,7 @@ fn report(epoch: Epoch, generation: Generation, ready: u32) -> Arc<PlacementRepo
         runs: true,
         endpoints: None,
         copy: None,
+        rollout: None,
         rolls_out: false,
         desired: None,
         scaled_by: None,

@@ -49,6 +49,8 @@ fn a_workload_is_created_with_its_authors_signature() {
         generation: Generation(index),
         removed: false,
         lineage: None,
+        rollout: None,
+        restarts: None,
     };
     assert_eq!(*ledger.state.workloads, OrdMap::unit(workload(WEB), web));
 }
@@ -71,6 +73,8 @@ fn every_member_of_its_owner_changes_a_workload_on_the_generation_it_saw() {
         generation: Generation(changed),
         removed: false,
         lineage: None,
+        rollout: None,
+        restarts: None,
     };
     assert_eq!(ledger.state.workloads[&workload(WEB)], web);
 }

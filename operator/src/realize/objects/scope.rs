@@ -34,18 +34,18 @@ const OF_OPERATORS: [(&str, &str); 3] = [
 
 /// A workload's objects in its namespace.
 #[derive(Default)]
-pub(super) struct Scope {
+pub(crate) struct Scope {
     /// Empty if the workload has no namespaced object here.
-    pub(super) namespace: String,
+    pub(crate) namespace: String,
     ownership: Ownership,
     /// The first [`MAX_PODS`], by name.
-    pub(super) pods: Vec<Value>,
+    pub(crate) pods: Vec<Value>,
     more_pods: usize,
 }
 
 impl Scope {
-    /// `objects` are the live objects that Hanse applied for the workload.
-    pub(super) async fn read(client: &Client, objects: &[Value]) -> Result<Self, CallError> {
+    /// `objects` are the [live objects](super::inventories::Inventories::live_objects) of the workload.
+    pub(crate) async fn read(client: &Client, objects: &[Value]) -> Result<Self, CallError> {
         let field =
             |object: &Value, name: &str| object["metadata"][name].as_str().map(str::to_owned);
         let Some(namespace) = objects.iter().find_map(|object| field(object, "namespace")) else {
@@ -127,11 +127,11 @@ impl Scope {
         }
     }
 
-    pub(super) fn pod_rows(&self) -> Response {
+    pub(crate) fn pod_rows(&self) -> Response {
         Response::Pods(self.pods.iter().map(PodRow::of).collect(), self.more_pods)
     }
 
-    pub(super) async fn events(&self, client: &Client) -> Result<Response, CallError> {
+    pub(crate) async fn events(&self, client: &Client) -> Result<Response, CallError> {
         let (mut rows, mut older) = (Vec::new(), 0);
         let api = self.api(client, "", "Event");
         let mut page = Some(first_page("")).filter(|_| !self.namespace.is_empty());

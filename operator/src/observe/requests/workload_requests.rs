@@ -1,6 +1,6 @@
-//! This owner's decisions about data: the annotation `hanse.dev/data-request` on a `FederatedWorkload`.
+//! This owner's requests about one `FederatedWorkload`: the annotations `hanse.dev/data-request` and `hanse.dev/rollout`.
 //!
-//! The annotation is no part of the specification, so it works in every cluster of the owner and under `GitOps`. It is removed when the
+//! An annotation is no part of the specification, so it works in every cluster of the owner and under `GitOps`. It is removed when the
 //! ledger has the decision, and replaced by the reason if the decision is rejected.
 
 use std::time::Duration;
@@ -32,6 +32,13 @@ const DECIDED_WITHIN: Duration = Duration::from_secs(20);
 /// Tries to write an answer. Each status update in between is a conflict.
 const ANSWER_TRIES: usize = 5;
 
+/// The value of one annotation.
+struct Request<'a> {
+    at: &'a ObjectKey,
+    annotation: &'static str,
+    text: &'a str,
+}
+
 /// Observes until it is dropped.
 pub(in crate::observe) async fn run(
     cluster: &Cluster,
@@ -43,10 +50,18 @@ pub(in crate::observe) async fn run(
         changes.mark_unchanged();
         for (at, object) in objects.all() {
             let Ok(object) = object else { continue };
-            let request = object.annotations().get(names::DATA_REQUEST_ANNOTATION);
-            if let Some(request) = request.filter(|text| !text.starts_with(names::VOTE_REJECTED)) {
-                let outcome = decide(cluster, uplink, &at, request).await;
-                if let Some(answered) = answer(cluster, &at, request, outcome).await {
+            for annotation in [names::DATA_REQUEST_ANNOTATION, names::ROLLOUT_ANNOTATION] {
+                let text = object.annotations().get(annotation);
+                let Some(text) = text.filter(|text| !text.starts_with(names::VOTE_REJECTED)) else {
+                    continue;
+                };
+                let request = Request {
+                    at: &at,
+                    annotation,
+                    text,
+                };
+                let outcome = decide(cluster, uplink, &request).await;
+                if let Some(answered) = answer(cluster, &request, outcome).await {
                     objects.put(answered);
                 }
                 changes.mark_changed();
@@ -59,17 +74,34 @@ pub(in crate::observe) async fn run(
     }
 }
 
-async fn decide(
-    cluster: &Cluster,
-    uplink: &Uplink,
-    (namespace, name): &ObjectKey,
-    request: &str,
-) -> Result<(), String> {
-    let decision: DataDecision = serde_json::from_str(request)
-        .map_err(|error| format!("it is no request of `kubectl hanse`: {error}"))?;
+async fn decide(cluster: &Cluster, uplink: &Uplink, request: &Request<'_>) -> Result<(), String> {
+    let (namespace, name) = request.at;
     let workload: WorkloadKey = format!("{}/{namespace}/{name}", cluster.owner)
         .parse()
         .map_err(|error| format!("{error}"))?;
+    let unreadable = |error| format!("it is no request of `kubectl hanse`: {error}");
+    let command = if request.annotation == names::ROLLOUT_ANNOTATION {
+        let request = serde_json::from_str(request.text).map_err(unreadable)?;
+        Command::Steer { workload, request }
+    } else {
+        let decision = serde_json::from_str(request.text).map_err(unreadable)?;
+        data_command(uplink, workload, decision)?
+    };
+    match timeout(DECIDED_WITHIN, uplink.propose(command)).await {
+        Ok(Ok(Outcome::Accepted { .. })) => Ok(()),
+        Ok(Ok(Outcome::Rejected { rejection })) => Err(rejection.to_string()),
+        Ok(Err(_)) | Err(_) => Err(
+            "no leader has answered: see the workload's status once the federation has a quorum"
+                .to_owned(),
+        ),
+    }
+}
+
+fn data_command(
+    uplink: &Uplink,
+    workload: WorkloadKey,
+    decision: DataDecision,
+) -> Result<Command, String> {
     let slice = uplink.slice().borrow().clone();
     let owned = slice.as_ref().and_then(|slice| slice.workload(&workload));
     if matches!(decision, DataDecision::Resync { .. }) && !owned.is_some_and(has_sound_primary) {
@@ -77,14 +109,7 @@ async fn decide(
             "its primary is not ready, so that member may have the last good copy".to_owned(),
         );
     }
-    let command = Command::DecideData { workload, decision };
-    match timeout(DECIDED_WITHIN, uplink.propose(command)).await {
-        Ok(Ok(Outcome::Accepted { .. })) => Ok(()),
-        Ok(Ok(Outcome::Rejected { rejection })) => Err(rejection.to_string()),
-        Ok(Err(_)) | Err(_) => Err(
-            "no leader has answered: see `status.data` once the federation has a quorum".to_owned(),
-        ),
-    }
+    Ok(Command::DecideData { workload, decision })
 }
 
 /// A primary that has lost its volumes is not ready. The ledger knows no reports, so it cannot check this.
@@ -104,21 +129,21 @@ fn has_sound_primary(owned: &OwnedWorkload) -> bool {
 /// Removes the annotation or writes the rejection into it, unless its user has changed it meanwhile.
 async fn answer(
     cluster: &Cluster,
-    (namespace, name): &ObjectKey,
-    request: &str,
+    request: &Request<'_>,
     outcome: Result<(), String>,
 ) -> Option<FederatedWorkload> {
+    let (namespace, name) = request.at;
     let api: Api<FederatedWorkload> = Api::namespaced(cluster.client.clone(), namespace);
     let value = outcome
         .err()
         .map(|why| format!("{}{}", names::VOTE_REJECTED, bounded(&why)));
     for _ in 0..ANSWER_TRIES {
         let object = optional(api.get(name)).await.ok()??;
-        let asked = object.annotations().get(names::DATA_REQUEST_ANNOTATION);
-        if asked.is_none_or(|asked| asked != request) {
+        let asked = object.annotations().get(request.annotation);
+        if asked.is_none_or(|asked| asked != request.text) {
             return Some(object);
         }
-        let annotations = json!({names::DATA_REQUEST_ANNOTATION: value});
+        let annotations = json!({request.annotation: value});
         let metadata =
             json!({"resourceVersion": object.resource_version(), "annotations": annotations});
         let patch = Patch::Merge(json!({"metadata": metadata}));

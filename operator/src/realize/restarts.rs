@@ -1,0 +1,137 @@
+//! Deletes single pods, so that their controllers make them again: a pod that is stuck on an old template, and a pod that the owner names.
+
+use hanse_core::{
+    health::{Health, has_outdated_pods, labels_of_pods, stuck_in_database, stuck_in_set},
+    id::WorkloadKey,
+    slice::AssignedPlacement,
+};
+use hanse_crds::names;
+use kube::api::ListParams;
+use serde_json::Value;
+use tracing::{info, warn};
+
+use super::{
+    build::verify::Verified,
+    objects::{
+        Actor, Objects, id::ObjectId, inventories::Inventories, inventory, live::Live, scope::Scope,
+    },
+    state::Workloads,
+};
+use crate::cluster::{CallError, Cluster};
+
+pub(super) struct Restarts<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) objects: &'a Objects,
+    pub(super) live: &'a Live,
+    pub(super) inventories: &'a Inventories<'a>,
+    pub(super) workloads: &'a Workloads,
+}
+
+/// The objects of a placement whose controllers replace a pod only when it is ready.
+pub(super) fn ordered_objects(verified: &Verified<'_>) -> Vec<ObjectId> {
+    let (spec, namespace) = (verified.spec(), &verified.consent().namespace);
+    let manifests = spec.manifests.iter();
+    manifests
+        .filter(|manifest| manifest.kind == "StatefulSet" || spec.is_driven(manifest))
+        .map(|manifest| ObjectId::of(manifest, namespace))
+        .collect()
+}
+
+impl Restarts<'_> {
+    /// Deletes one stuck pod of each of the [`ordered_objects`]. Returns whether a pod may get stuck later.
+    pub(super) async fn replace_stuck(&self, key: &WorkloadKey, ordered: &[ObjectId]) -> bool {
+        let mut is_due_again = false;
+        for id in ordered.iter().filter(|id| self.live.is_of(id, key)) {
+            let Some(object) = self.live.get(id) else {
+                continue;
+            };
+            let is_set = id.kind == "StatefulSet";
+            let may_be_stuck = if is_set {
+                has_outdated_pods(&object)
+            } else {
+                self.workloads.rules(key).assess(&object) != Health::Ready
+            };
+            if !may_be_stuck {
+                continue;
+            }
+            is_due_again = true;
+            if let Err(error) = self.replace_one(id, &object, is_set).await {
+                warn!(workload = %key, object = %id, %error, "cannot replace a pod that is stuck on an old template");
+            }
+        }
+        is_due_again
+    }
+
+    async fn replace_one(
+        &self,
+        id: &ObjectId,
+        object: &Value,
+        is_set: bool,
+    ) -> Result<(), CallError> {
+        let selector = if is_set {
+            labels_of_pods(object).unwrap_or_default()
+        } else {
+            format!("cnpg.io/cluster={}", id.name)
+        };
+        let which = ListParams::default().labels(&selector);
+        let pods = self.objects.pods(&id.namespace, &which).await?;
+        let stuck = if is_set {
+            stuck_in_set(object, &pods, self.cluster.clock.now().0.as_second())
+        } else {
+            stuck_in_database(object, &pods, names::FIELD_MANAGER)
+        };
+        match stuck {
+            Some(pod) => self.delete(pod, "it is stuck on an old template").await,
+            None => Ok(()),
+        }
+    }
+
+    /// Deletes the pod that the owner has named, once, if it belongs to the workload.
+    pub(super) async fn restart_named(
+        &self,
+        key: &WorkloadKey,
+        placement: &AssignedPlacement,
+    ) -> Result<(), CallError> {
+        let asked = placement
+            .restarts
+            .as_ref()
+            .and_then(|restarts| restarts.pod.as_ref());
+        let Some(asked) = asked.filter(|asked| asked.member == self.cluster.member) else {
+            return Ok(());
+        };
+        let known = self.inventories.lock().get(key).cloned();
+        let Some(mut known) = known.filter(|known| known.restarted < Some(asked.epoch)) else {
+            return Ok(());
+        };
+        let objects = self.inventories.live_objects(key, self.live);
+        let scope = Scope::read(&self.cluster.client, &objects).await?;
+        // The successor of the pod may have the same name, so the request is recorded before the deletion.
+        known.restarted = Some(asked.epoch);
+        inventory::write(self.cluster, key, &known).await?;
+        self.inventories.lock().insert(key.clone(), known);
+        match scope
+            .pods
+            .iter()
+            .find(|pod| pod["metadata"]["name"] == asked.name)
+        {
+            Some(pod) => self.delete(pod, "its owner asked for a restart").await,
+            None => Ok(()),
+        }
+    }
+
+    async fn delete(&self, pod: &Value, why: &str) -> Result<(), CallError> {
+        let actor = match self.cluster.isolation.workload_role {
+            Some(_) => Actor::Applier,
+            None => Actor::Operator,
+        };
+        self.objects.delete_pod(pod, actor).await?;
+        let field = |name: &str| pod["metadata"][name].as_str();
+        info!(
+            namespace = field("namespace"),
+            pod = field("name"),
+            why,
+            "deleted a pod"
+        );
+        Ok(())
+    }
+}
