@@ -62,11 +62,11 @@ export function safetyStatus(safety) {
   return status(TONES[safety], SAFETY_LABELS[safety]);
 }
 
-/** The tone of a placement's or a copy's state. @param {string} state @returns {Tone} */
+/** The tone of the state of a placement, a copy, or a host in a rollout. @param {string} state @returns {Tone} */
 export function stateTone(state) {
-  if (["Ready", "Current"].includes(state)) return "good";
+  if (["Ready", "Current", "Passed"].includes(state)) return "good";
   if (["Refused", "Failed", "Lost", "Diverged"].includes(state)) return "bad";
-  return ["Removing", "Stopped"].includes(state) ? "idle" : "warn";
+  return ["Removing", "Stopped", "Stable"].includes(state) ? "idle" : "warn";
 }
 
 /** @param {Host[]} hosts */

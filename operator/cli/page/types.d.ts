@@ -74,8 +74,16 @@ interface Details {
     placements?: (Host & { owner: string; surge?: number; message?: string })[];
     standbys?: { member: string; state: string; message?: string }[];
     traffic?: { host: string; addresses?: string[] }[];
+    rollout?: Rollout;
     data?: { primary: string; consistency: string; copies?: { member: string; state: string; lagSeconds?: number; message?: string }[] };
   };
+}
+
+interface Rollout {
+  phase: "Settled" | "RollingOut" | "AwaitingApproval" | "Paused" | "RolledBack";
+  revision: number;
+  stage: number;
+  hosts?: { member: string; revision: number; state: string; gate?: string }[];
 }
 
 interface Outage {

@@ -27,8 +27,14 @@ function conditionTable(conditions) {
   return table(["Condition", "Reason", "Message", "Since"], rows, "The operator has not reported yet.");
 }
 
+/** @param {Rollout} rollout */
+function rolloutCard({ phase, revision, stage, hosts = [] }) {
+  const rows = hosts.map((host) => [h("span.name", {}, host.member), host.revision, status(stateTone(host.state), host.state), host.gate]);
+  return card(`Rollout of revision ${revision}: ${phase}, stage ${stage}`, table(["Member", "Revision", "State", "Gate"], rows, "No member hosts this workload."));
+}
+
 /** @param {Details} details */
-function statusCards({ status: { placements = [], standbys = [], conditions = [], traffic = [], data }, objects }) {
+function statusCards({ status: { placements = [], standbys = [], conditions = [], traffic = [], data, rollout }, objects }) {
   const hosts = [
     ...placements.map((it) => [
       [h("span.name", {}, it.member), (it.surge ?? 0) > 0 && h("span.tag", {}, `${it.surge} surge`)],
@@ -42,6 +48,7 @@ function statusCards({ status: { placements = [], standbys = [], conditions = []
   const copies = (data?.copies ?? []).map((it) => [it.member, status(stateTone(it.state), it.state), it.lagSeconds === undefined ? "–" : duration(it.lagSeconds), it.message]);
   const names = traffic.map((it) => [h("span.name", {}, it.host), (it.addresses ?? []).join(", ") || "No address"]);
   return [
+    rollout && rollout.phase !== "Settled" && rolloutCard(rollout),
     card("Hosts", table(["Member", "Owner", "State", "Ready", "Message"], hosts, "No member hosts this workload. The Scheduling tab says why.")),
     data && card(`Data: primary in ${data.primary}`, table(["Copy in", "State", "Lag", "Message"], copies, "No copy exists.")),
     names.length > 0 && card("Names", table(["DNS name", "Addresses"], names)),

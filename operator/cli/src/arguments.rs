@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use crate::{
     audit, backup, check, completion, connect, cordon, dashboard, data, diff, drain, explain,
     failure::Failure, history, invite, logs, members, outages, output::Streams, pods, rebalance,
-    recover, restore, revoke, rotate_key, simulate, status, vote, wrap,
+    recover, restart, restore, revoke, rollout, rotate_key, simulate, status, vote, wrap,
 };
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, \
@@ -46,6 +46,8 @@ enum Command {
     Diff(diff::Diff),
     Audit(audit::Audit),
     Wrap(wrap::Wrap),
+    Rollout(rollout::Rollout),
+    Restart(restart::Restart),
     Invite(invite::Invite),
     Revoke(revoke::Revoke),
     Endorse(vote::Endorse),
@@ -98,6 +100,8 @@ impl Arguments {
             Command::Simulate(simulate) => simulate::run(client, &simulate, streams).await,
             Command::Diff(diff) => diff::run(client, usual, &diff, streams).await,
             Command::Wrap(wrap) => wrap::run(namespace, &wrap, streams),
+            Command::Rollout(asked) => rollout::run(client, usual, &asked, streams).await,
+            Command::Restart(asked) => restart::run(client, usual, &asked, streams).await,
             Command::Audit(audit) => audit::run(async || Ok(client), &audit, streams).await,
             Command::Invite(invite) => invite::run(client, of_operator, &invite, streams).await,
             Command::Cordon(cordon) => cordon::cordon(client, &cordon, streams).await,
@@ -172,6 +176,7 @@ mod tests {
                 "must be a duration such as",
             ),
             (vec!["status", "--timeout", "1m"], "--wait"),
+            (vec!["restart", "web", "--member", "a"], "<POD>"),
             (vec!["simulate", "--lose", "acme"], "must be KIND=NAME"),
             (vec!["simulate", "--lose", "zone=a"], "is not one of"),
             (vec!["backup", "ledger.age"], "--recipient <KEY>"),

@@ -1,8 +1,8 @@
 //! `kubectl hanse promote`, `accept-loss` and `resync`: the decisions about data that only a user may make. Each is bound to an epoch of
 //! the status, so that it holds for no later failure.
 
+mod decision;
 mod plan;
-mod request;
 #[cfg(test)]
 mod tests;
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 use clap::Args;
 use kube::{Client, ResourceExt};
 
-use self::{plan::Plan, request::Workload};
+use self::plan::Plan;
 use crate::{
     confirm::confirm,
     failure::Failure,
@@ -19,6 +19,7 @@ use crate::{
     output::Streams,
     parsers::{dns_label, duration},
     prose::{clean, first_few},
+    request::Workload,
 };
 
 /// The workloads that a warning names.
@@ -114,7 +115,7 @@ async fn carry_out(
 ) -> Result<(), Failure> {
     let plan = plan.map_err(|why| workload.refusal(&why))?;
     confirm_with(&plan.consequence, "Continue? [y/N] ", common.yes, streams)?;
-    let result = workload.decide(&plan, common.timeout).await?;
+    let result = decision::decide(workload, &plan, common.timeout).await?;
     streams.answer_line(&result)
 }
 

@@ -105,7 +105,9 @@ pub(crate) enum Failure {
         source: io::Error,
     },
     #[error("nothing was changed of workload {workload}: {why}")]
-    Data { workload: String, why: String },
+    Unchanged { workload: String, why: String },
+    #[error("{why}")]
+    Rollout { why: String },
     #[error("nothing was changed")]
     Declined,
     #[error("{what} within {}", format_duration(*after))]
@@ -261,7 +263,8 @@ impl Failure {
             | Self::Unverified { .. }
             | Self::Rejected { .. }
             | Self::Confirm { .. }
-            | Self::Data { .. }
+            | Self::Unchanged { .. }
+            | Self::Rollout { .. }
             | Self::Declined
             | Self::Request { .. }
             | Self::Write { .. } => 1,
@@ -320,7 +323,8 @@ impl Failure {
             | Self::Refused { .. }
             | Self::Unverified { .. }
             | Self::Confirm { .. }
-            | Self::Data { .. }
+            | Self::Unchanged { .. }
+            | Self::Rollout { .. }
             | Self::Unanswered { .. }
             | Self::NoLogs
             | Self::IncompleteLogs { .. }

@@ -8,6 +8,7 @@
 //!                           invite   Secret  ──► operator ──► token
 //!                           revoke   annotation ──► operator ──► status
 //!                           endorse, expel, readmit, rotate-key   annotation ──► operator ──► status
+//!                           rollout, restart   annotation ──► operator ──► status
 //!                           recover  annotation ──► operator ──► status
 //!                           backup   program in the operator's container ──► encrypted file; restore: the other way
 //!                           cordon, uncordon   spec ──► operator ──► condition
@@ -62,8 +63,11 @@ mod prose;
 mod question;
 mod rebalance;
 mod recover;
+mod request;
+mod restart;
 mod restore;
 mod revoke;
+mod rollout;
 mod rotate_key;
 mod simulate;
 mod status;

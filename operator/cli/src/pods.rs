@@ -115,6 +115,14 @@ impl<T: Serialize> Listing<T> {
     }
 }
 
+impl Listing<PodRow> {
+    /// The members that list a pod with this name.
+    pub(crate) fn members_with(&self, pod: &str) -> Vec<&str> {
+        let found = self.items.iter().filter(|item| item.row.name == pod);
+        found.map(|item| item.member.as_str()).collect()
+    }
+}
+
 pub(crate) async fn list_pods(inspector: &Inspector) -> Result<Listing<PodRow>, Failure> {
     Listing::read(inspector, &Query::Pods, |response| match response {
         Response::Pods(rows, more) => Some((rows, more)),

@@ -97,6 +97,25 @@ pub(crate) fn workload(
     workload
 }
 
+/// `shop/web` in stage 2 of the rollout of revision 4, which has failed in `b`.
+pub(crate) fn rolling_out(phase: &str) -> FederatedWorkload {
+    let mut web = workload("shop", "web", 2, 2, Survives::Owner);
+    web.spec.rollout = serde_json::from_value(json!({})).unwrap();
+    status(&mut web).rollout = serde_json::from_value(json!({
+        "phase": phase, "revision": 4, "stableRevision": 3, "attempt": 70, "stage": 2, "message": "the message",
+        "hosts": [
+            {"member": "a", "revision": 3, "state": "Stable"},
+            {"member": "b", "revision": 4, "state": "Failed", "gate": "3 restarts"},
+        ],
+        "history": [
+            {"revision": 4, "images": ["web:4"], "changed": ["Deployment/web"]},
+            {"revision": 3, "images": ["web:3"]},
+        ],
+    }))
+    .unwrap();
+    web
+}
+
 pub(crate) fn status(workload: &mut FederatedWorkload) -> &mut FederatedWorkloadStatus {
     workload.status.as_mut().unwrap()
 }

@@ -79,6 +79,9 @@ pub(crate) struct Wrap {
     /// The jurisdictions that it must stay in, separated by commas, such as `EU,CH`.
     #[arg(long, value_name = "PLACES", value_parser = domicile)]
     domicile: Option<BTreeSet<String>>,
+    /// Later edits reach the hosts in stages, and a failed edit is rolled back. The objects must fit one workload.
+    #[arg(long)]
+    rollout: bool,
 }
 
 /// The modes, in the words of the workload.
@@ -202,6 +205,13 @@ fn wrapped(input: &mut Input, wrap: &Wrap, namespace: Option<&str>) -> Result<Ve
         revision: &revision,
     };
     let mut workloads = chart.workloads(input)?;
+    if wrap.rollout {
+        let [workload] = workloads.as_mut_slice() else {
+            return Err("they need a bundle of several workloads, which cannot have a rollout: leave out --rollout, or wrap a part that \
+                        fits one workload in one namespace".to_owned());
+        };
+        workload["spec"]["rollout"] = json!({});
+    }
     for workload in &mut workloads {
         for (field, names) in &limits {
             workload["spec"]["placement"][*field] = json!(names);

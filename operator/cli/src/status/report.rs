@@ -2,7 +2,8 @@
 
 use hanse_crds::{
     Condition, ConditionStatus, Exclusion, FederatedWorkload, Fencing, Lease, Member,
-    PlacementMode, PlacementState, PlacementStatus, StandbyStatus, Survives,
+    PlacementMode, PlacementState, PlacementStatus, RolloutPhase, RolloutStatus, StandbyStatus,
+    Survives,
     condition::{COMPLIANT, DELETED_ELSEWHERE, PLACED, PROTECTED, READY, STALLED, SURVIVABLE},
 };
 use k8s_openapi::jiff::Timestamp;
@@ -72,6 +73,9 @@ pub(crate) struct WorkloadRow {
     pub(super) excluded: Vec<Exclusion>,
     /// How many were ruled out; a few of them are in `excluded`.
     pub(super) excluded_members: i32,
+    /// The rollout without its history; absent while it is settled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) rollout: Option<RolloutStatus>,
 }
 
 /// A condition, made fit to be read.
@@ -201,6 +205,10 @@ impl WorkloadRow {
                 .map(readable_placement)
                 .collect(),
             standbys: status.standbys.into_iter().map(readable_standby).collect(),
+            rollout: status
+                .rollout
+                .filter(|rollout| rollout.phase != RolloutPhase::Settled)
+                .map(readable_rollout),
             excluded_members: status.excluded_members,
             excluded: status
                 .excluded
@@ -281,6 +289,15 @@ fn explanation(conditions: &[Condition]) -> Option<Because> {
             message: "the operator has not processed it yet".to_owned(),
         }),
     }
+}
+
+fn readable_rollout(mut rollout: RolloutStatus) -> RolloutStatus {
+    rollout.message = clean(&rollout.message);
+    rollout.history.clear();
+    for host in &mut rollout.hosts {
+        host.gate = clean(&host.gate);
+    }
+    rollout
 }
 
 fn readable_standby(mut standby: StandbyStatus) -> StandbyStatus {

@@ -202,7 +202,7 @@ fn workloads(rows: &[WorkloadRow], paint: Paint) -> String {
             Cell::or_dash(hosts(row)),
             survival(row),
         ];
-        table.row(cells, reasons(row, paint));
+        table.row(cells, [reasons(row, paint), rollout(row, paint)].concat());
     }
     table.render(paint)
 }
@@ -288,8 +288,38 @@ fn reasons(row: &WorkloadRow, paint: Paint) -> String {
     let unnamed = (unnamed > 0 && row.lacks_places())
         .then(|| format!("      and {unnamed} more members, for the same reasons\n"));
     let reasons = wrap("    ", &message, WIDTH) + &first_few(troubled.chain(excluded));
-    let reasons = reasons + &unnamed.unwrap_or_default();
-    let painted = reasons
+    faint(&(reasons + &unnamed.unwrap_or_default()), paint)
+}
+
+/// An unsettled rollout: its phase and stage, then each host's revision. The hosts with a failing gate come first.
+fn rollout(row: &WorkloadRow, paint: Paint) -> String {
+    let Some(rollout) = &row.rollout else {
+        return String::new();
+    };
+    let mut hosts: Vec<_> = rollout.hosts.iter().collect();
+    hosts.sort_by_key(|host| host.gate.is_empty());
+    let hosts = hosts.into_iter().map(|host| {
+        let first = format!(
+            "      {}: revision {}, {:?}",
+            host.member, host.revision, host.state
+        );
+        match &*host.gate {
+            "" => format!("{first}\n"),
+            gate => wrap(&format!("{first}: "), gate, WIDTH),
+        }
+    });
+    let lines = format!(
+        "    Rollout of revision {}: {:?}, stage {}\n{}",
+        rollout.revision,
+        rollout.phase,
+        rollout.stage,
+        first_few(hosts)
+    );
+    faint(&lines, paint)
+}
+
+fn faint(lines: &str, paint: Paint) -> String {
+    let painted = lines
         .lines()
         .map(|line| paint.text(Mood::Faint, line) + "\n");
     painted.collect()

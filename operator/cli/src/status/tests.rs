@@ -257,3 +257,18 @@ fn a_host_names_its_guests_and_is_failing_soon_after_its_operator_falls_silent()
         "{silent}"
     );
 }
+
+#[tokio::test]
+async fn only_an_unsettled_rollout_is_shown() {
+    let paused = api(|_| of(&testing::rolling_out("Paused")));
+    let (_, answer, _) = run_against(&paused, &status(false)).await;
+    let lines = [
+        "    Rollout of revision 4: Paused, stage 2",
+        "      b: revision 4, Failed: 3 restarts",
+        "      a: revision 3, Stable",
+    ];
+    assert!(answer.contains(&lines.join("\n")), "{answer}");
+    let settled = api(|_| of(&testing::rolling_out("Settled")));
+    let (_, answer, _) = run_against(&settled, &status(false)).await;
+    assert!(!answer.contains("Rollout"), "{answer}");
+}

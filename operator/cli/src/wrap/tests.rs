@@ -16,6 +16,7 @@ fn arguments() -> Wrap {
         mesh: false,
         owners: None,
         domicile: None,
+        rollout: false,
     }
 }
 
@@ -203,4 +204,23 @@ fn a_misspelt_owner_or_jurisdiction_is_refused() {
         let error = domicile(text).unwrap_err();
         assert!(error.contains("such as `CH`"), "{error}");
     }
+}
+
+#[test]
+fn a_rollout_is_for_one_workload_and_not_for_a_bundle() {
+    let with_rollout = |text: &str| {
+        let mut input = Input::default();
+        input.add_bytes("in.yaml", text.as_bytes()).unwrap();
+        let asked = Wrap {
+            rollout: true,
+            ..arguments()
+        };
+        wrapped(&mut input, &asked, Some("shop"))
+    };
+    let own = object("ConfigMap", "name: a, namespace: shop");
+    let workloads = with_rollout(&own).unwrap();
+    assert!(yaml::write(&workloads[0]).unwrap().contains("rollout: {}"));
+    let other = object("ConfigMap", "name: b, namespace: other");
+    let refusal = with_rollout(&[own, other].concat()).unwrap_err();
+    assert!(refusal.contains("leave out --rollout"), "{refusal}");
 }
