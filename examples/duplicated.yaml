@@ -16,6 +16,7 @@ spec:
   placement:
     mode: Duplicated
     replicas: 2 # in each host
+  rollout: {} # an edit reaches one cluster first, and is rolled back if it fails there
   manifests:
     - apiVersion: apps/v1
       kind: Deployment

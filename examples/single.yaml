@@ -21,6 +21,7 @@ spec:
     # It has the operator's image, which the nodes must be able to pull without a pull secret.
     fencing: Sidecar
     # hardStop: true # kill it when the lease ends: it then starts elsewhere after 10 to 12 s
+  rollout: {} # an edit that does not become ready is rolled back
   manifests:
     - apiVersion: apps/v1
       kind: Deployment

@@ -11,6 +11,7 @@ metadata:
   namespace: shop
 spec:
   placement: {replicas: 3}
+  rollout: {} # an edit reaches one cluster first, and is rolled back if it fails there
   traffic:
     - host: shop.apps.example.com
       to: {kind: Service, name: storefront}

@@ -23,6 +23,7 @@ spec:
     # domicile: [EU, CH]                 # never anywhere else, not even when these are all lost
     # require: {matchLabels: {tier: a}}  # only members that carry this label
     # survive: Owner                     # `Survivable` says whether the loss of any one owner would leave it running
+  rollout: {} # an edit reaches one cluster first, and is rolled back if it fails there
   # Plain Kubernetes objects, as you would apply them to a single cluster. They get the namespace of the workload.
   manifests:
     - apiVersion: v1

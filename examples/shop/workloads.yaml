@@ -8,6 +8,8 @@ spec:
   placement: {mode: Single}
   failover: {standby: 2, fencing: Sidecar, hardStop: true}
   data: {driver: CloudNativePG, maxLoss: 30s}
+  # An edit reaches one follower after the other, and the primary last.
+  rollout: {}
   # Two workloads share a Secret only if both name it in `references`.
   references: [{kind: Secret, name: orders-login}]
   manifests:
@@ -31,6 +33,7 @@ spec:
   placement: {mode: Single}
   failover: {standby: 2, fencing: Sidecar, hardStop: true}
   data: {driver: Volumes, interval: 5s, maxLoss: 30s}
+  rollout: {}
   manifests:
     - apiVersion: v1
       kind: Service
@@ -71,6 +74,10 @@ metadata:
   namespace: shop
 spec:
   placement: {replicas: 3}
+  # An edit reaches one cluster first, and is rolled back if the front page fails there.
+  rollout:
+    gates:
+      http: [{service: storefront, port: 80, path: /}]
   traffic:
     - host: shop.apps.example.com
       to: {kind: Service, name: storefront}
@@ -100,6 +107,7 @@ spec:
                 # The short names work in every host; a guest's namespace has another name.
                 args: [shop, "orders-primary:5432", "files:8080"]
                 env:
+                  - {name: TAX_RATE, value: "0.19"}
                   - {name: PGPASSWORD, valueFrom: {secretKeyRef: {name: orders-login, key: password}}}
                 # The probe does not ask the database, so that the web tier stays in DNS while the database moves.
                 readinessProbe: {httpGet: {path: /healthz, port: 8080}, periodSeconds: 1, timeoutSeconds: 5}

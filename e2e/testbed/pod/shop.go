@@ -7,7 +7,9 @@ import (
 	"io"
 	"log"
 	"net/http"
+	"os"
 	"regexp"
+	"strconv"
 )
 
 // An id becomes part of a query and of a path.
@@ -17,10 +19,21 @@ var validID = regexp.MustCompile(`^[a-zA-Z0-9-]{1,100}$`)
 func serveShop(databaseAddress, filesAddress string) {
 	routes := http.NewServeMux()
 	routes.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
+	routes.HandleFunc("GET /{$}", frontPage)
 	route(routes, "orders", open("rows", databaseAddress))
 	route(routes, "files", open("files", filesAddress))
 	log.Print("the shop is open")
 	log.Fatal(http.ListenAndServe(":8080", routes))
+}
+
+// A wrong TAX_RATE fails this page and no probe.
+func frontPage(response http.ResponseWriter, _ *http.Request) {
+	rate, err := strconv.ParseFloat(os.Getenv("TAX_RATE"), 64)
+	if err != nil {
+		http.Error(response, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	fmt.Fprintf(response, "prices include a tax of %g", rate)
 }
 
 func route(routes *http.ServeMux, name string, to store) {
