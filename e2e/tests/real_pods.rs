@@ -106,6 +106,30 @@ async fn data_survives_lost_claims_and_a_workload_that_is_created_again() -> Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, PostgreSQL and unbound: `.ci/run rollouts` runs it"]
+async fn a_bad_edit_of_the_shop_reaches_one_member_and_undoes_itself() -> Result<()> {
+    for (edit, outcome) in Box::pin(data::rollouts::run()).await? {
+        let count = |field: &str| outcome.front_page[field].as_u64();
+        assert_eq!(outcome.phase, "RolledBack", "{edit}: {outcome:?}");
+        assert_eq!(outcome.members.len(), 1, "{edit}: {outcome:?}");
+        assert_eq!(outcome.write_errors, 0, "{edit}: {outcome:?}");
+        // Only a pod that is ready and wrong fails requests.
+        assert_eq!(
+            count("failed"),
+            count("server_errors"),
+            "{edit}: {outcome:?}"
+        );
+        let is_ready_and_wrong = edit == "ready_pod_answers_500";
+        assert_eq!(
+            count("failed") > Some(0),
+            is_ready_and_wrong,
+            "{edit}: {outcome:?}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd and PostgreSQL: `.ci/run outages` runs it"]
 async fn a_starved_leader_is_replaced_before_a_request_fails() -> Result<()> {
     Box::pin(data::gray::run()).await

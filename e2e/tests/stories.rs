@@ -76,6 +76,8 @@ mod refusals;
 mod replaced;
 #[path = "rights.rs"]
 mod rights;
+#[path = "rollouts.rs"]
+mod rollouts;
 #[path = "seven.rs"]
 mod seven;
 #[path = "shapes.rs"]

@@ -5,6 +5,7 @@
 
 pub mod accidents;
 pub mod gray;
+pub mod rollouts;
 mod setup;
 pub mod shop;
 mod writes;

@@ -83,12 +83,17 @@ impl RealFleet {
 
     /// Starts `pod load` on the switch, and waits until it has resolved `host`. It ends when its standard input is closed.
     pub async fn start_load(&self, host: &str) -> Result<Child> {
+        self.start_load_at(host, "5ms").await
+    }
+
+    /// The same with one request in each `interval`, such as `50ms`.
+    pub(crate) async fn start_load_at(&self, host: &str, interval: &str) -> Result<Child> {
         let mut command = self
             .switch
             .namespace
             .command(Testbed::node_programs().await?.join("pod"));
         command
-            .args(["load", RESOLVER, host])
+            .args(["load", RESOLVER, host, interval])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .kill_on_drop(true);

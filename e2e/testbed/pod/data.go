@@ -64,6 +64,7 @@ func write(to store) {
 		id := fmt.Sprint(prefix, number)
 		if reply, err := to(id); err == nil {
 			fmt.Println("acknowledged", id, reply, time.Now().UnixMilli())
+			lastError = ""
 		} else if err.Error() != lastError {
 			lastError = err.Error()
 			log.Print(err)

@@ -6,7 +6,7 @@
 //	pod tick [stubborn]  prints the Unix time in milliseconds ten times a second; "stubborn" ignores SIGTERM
 //	pod lines            prints the numbers from 0, a thousand a second
 //	pod get              requests each URL on standard input, and prints a line with the status and the body
-//	pod load DNS HOST    fills the cache of DNS and prints a line; requests HOST 200 times a second until standard input ends; prints JSON
+//	pod load DNS HOST T  fills the cache of DNS and prints a line; requests HOST at the interval T until standard input ends; prints JSON
 //	pod files DIRECTORY  stores a file for each request on port 8080
 //	pod write KIND ADDR  writes "files" or "rows" twenty times a second, and prints each acknowledged write
 //	pod list KIND ADDR   prints the ids of the stored writes
@@ -51,7 +51,11 @@ func main() {
 	case "get":
 		get()
 	case "load":
-		load(os.Args[2], os.Args[3])
+		interval, err := time.ParseDuration(os.Args[4])
+		if err != nil {
+			log.Fatal(err)
+		}
+		load(os.Args[2], os.Args[3], interval)
 	case "files":
 		serveFiles(os.Args[2])
 	case "write":
@@ -176,7 +180,7 @@ func clientOf(resolver *net.Resolver) *http.Client {
 	return &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
 }
 
-func load(server, host string) {
+func load(server, host string, interval time.Duration) {
 	resolver := resolverAt(server)
 	client := clientOf(resolver)
 	if _, err := resolver.LookupIP(context.Background(), "ip4", host+"."); err != nil {
@@ -190,20 +194,28 @@ func load(server, host string) {
 	}()
 
 	var summary struct {
-		Requests   int     `json:"requests"`
-		Failed     int     `json:"failed"`
-		LastFailed float64 `json:"last_failed_s"`
-		LastError  string  `json:"last_error,omitempty"`
+		Requests     int     `json:"requests"`
+		Failed       int     `json:"failed"`
+		ServerErrors int     `json:"server_errors"`
+		FirstFailed  float64 `json:"first_failed_s"`
+		LastFailed   float64 `json:"last_failed_s"`
+		LastError    string  `json:"last_error,omitempty"`
 	}
 	var lock sync.Mutex
 	var requests sync.WaitGroup
 	for began := time.Now(); input.Err() == nil; summary.Requests++ {
-		due := time.Duration(summary.Requests) * 5 * time.Millisecond
+		due := time.Duration(summary.Requests) * interval
 		time.Sleep(time.Until(began.Add(due)))
 		requests.Go(func() {
 			if result := answer(client, "http://"+host+"/"); !strings.HasPrefix(result, "200 ") {
 				lock.Lock()
 				defer lock.Unlock()
+				if summary.Failed == 0 || due.Seconds() < summary.FirstFailed {
+					summary.FirstFailed = due.Seconds()
+				}
+				if strings.HasPrefix(result, "500 ") {
+					summary.ServerErrors++
+				}
 				summary.Failed++
 				summary.LastFailed, summary.LastError = max(summary.LastFailed, due.Seconds()), result
 			}

@@ -9,6 +9,7 @@
 //! | [`soak`] | whatever happens though nothing fails, over bad links and with busy processors |
 //! | [`traffic`] | the outage that a client sees on real pods, and DNS [`queries`] a second |
 //! | [`data`] | the outage and the loss of a database and a volume on real pods, and copies beside restic |
+//! | [`rollout`] | the requests and writes that bad edits cost on real pods |
 //! | [`planner`] | plans alone, in memory |
 //! | [`ledger`] | decisions alone, with real disks, beside etcd |
 //!
@@ -24,6 +25,7 @@ mod path;
 mod planner;
 mod propagate;
 mod queries;
+mod rollout;
 mod scale;
 mod soak;
 mod traffic;
@@ -57,6 +59,8 @@ enum Bench {
     Traffic(traffic::Arguments),
     /// The outage and the loss of data. Needs root, containerd, postgresql-15 and restic.
     Data(data::Arguments),
+    /// The cost of bad edits. Needs root, containerd, postgresql-15 and unbound.
+    Rollout(rollout::Arguments),
     /// What a plan costs.
     Planner(planner::Arguments),
     /// What a decision costs.
@@ -73,6 +77,7 @@ async fn main() -> Result<()> {
         Bench::Soak(arguments) => soak::run(arguments).await,
         Bench::Traffic(arguments) => traffic::run(arguments).await,
         Bench::Data(arguments) => data::run(arguments).await,
+        Bench::Rollout(arguments) => rollout::run(arguments).await,
         Bench::Planner(arguments) => planner::run(&arguments),
         Bench::Ledger(arguments) => ledger::run(arguments).await,
     }

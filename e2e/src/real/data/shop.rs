@@ -21,23 +21,29 @@ use crate::{
 
 const README: &str = include_str!("../../../../examples/shop/README.md");
 
-const HOST_NAME: &str = "shop.apps.example.com";
+pub(super) const HOST_NAME: &str = "shop.apps.example.com";
 
 /// The name with which the ids of the clients' writes begin.
-const CUSTOMER: &str = "customer";
+pub(super) const CUSTOMER: &str = "customer";
 
 const STORES: [Store; 2] = [FILES, ORDERS];
 
-/// Runs both events.
-pub async fn run() -> Result<Outcomes> {
-    let fleet = Box::pin(setup::boot("shop", &STORES)).await?;
+/// Installs the shop, and waits until it serves. The parent zone and the resolver end when they are dropped.
+pub(super) async fn open(name: &str) -> Result<(Drill, [Process; 2])> {
+    let fleet = Box::pin(setup::boot(name, &STORES)).await?;
     copy_example(&fleet)?;
-    let _resolver = Box::pin(install_example(&fleet)).await?;
-    let mut drill = Drill::new(fleet, &STORES, Clients::Outside);
+    let resolver = Box::pin(install_example(&fleet)).await?;
+    let drill = Drill::new(fleet, &STORES, Clients::Outside);
     drill
         .await_copies(HOME, &["bergen", "riga"], "Current")
         .await?;
     await_storefront(&drill.fleet).await?;
+    Ok((drill, resolver))
+}
+
+/// Runs both events.
+pub async fn run() -> Result<Outcomes> {
+    let (mut drill, _resolver) = Box::pin(open("shop")).await?;
     await_guest_log(&drill.fleet).await?;
     let clients = start_clients(&drill.fleet).await?;
     drill.await_clients(&[CUSTOMER]).await?;
@@ -128,7 +134,7 @@ async fn await_guest_log(fleet: &RealFleet) -> Result<()> {
 }
 
 /// Starts one client for each store. The clients end when they are dropped.
-async fn start_clients(fleet: &RealFleet) -> Result<Vec<Process>> {
+pub(super) async fn start_clients(fleet: &RealFleet) -> Result<Vec<Process>> {
     let testbed = Testbed::ready().await?;
     let mut clients = Vec::new();
     for store in STORES {
@@ -162,6 +168,6 @@ async fn client(fleet: &RealFleet, job: &str, store: Store) -> Result<Command> {
     Ok(command)
 }
 
-fn client_log(fleet: &RealFleet, store: Store) -> PathBuf {
+pub(super) fn client_log(fleet: &RealFleet, store: Store) -> PathBuf {
     fleet.work.path().join(format!("client-{}.log", store.name))
 }
