@@ -46,6 +46,9 @@ pub struct Progress {
     /// The cause of a pause or a rollback.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
+    /// The host whose verdict has caused the pause or the rollback.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub halted_by: Option<MemberName>,
 }
 
 /// How far a rollout is.
@@ -197,6 +200,7 @@ impl Progress {
             approved: 0,
             hosts: BTreeMap::new(),
             message: String::new(),
+            halted_by: None,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hanse_core::{rollout::Progress, slice::Slice};
+use hanse_core::{id::MemberName, rollout::Progress, slice::Slice};
 use hanse_crds::{RolloutHostState, RolloutPhase, RolloutStatus};
 use prometheus::{
     IntGaugeVec, Opts,
@@ -79,7 +79,7 @@ impl RolloutMetrics {
         self.stage
             .with_label_values(&[workload])
             .set(status.stage.into());
-        let halted_by = halting_host(progress);
+        let halted_by = progress.halted_by.as_ref().map(MemberName::as_str);
         let mut has_failed = halted_by.is_some();
         for host in &status.hosts {
             let labels = [workload, host.member.as_str()];
@@ -97,12 +97,6 @@ impl RolloutMetrics {
             .with_label_values(&[workload])
             .set(has_failed.into());
     }
-}
-
-/// The host whose verdict has halted the rollout. A rollback clears the hosts, so only the message `HOST: GATE` names that host. The
-/// message after an owner's request has no colon.
-fn halting_host(progress: &Progress) -> Option<&str> {
-    progress.message.split_once(": ").map(|(host, _)| host)
 }
 
 impl Collector for RolloutMetrics {
@@ -148,7 +142,7 @@ mod tests {
 
     #[test]
     fn a_rollback_names_the_host_whose_gate_failed() {
-        let progress = json!({"phase": "rolledBack", "message": "a: 3 restarts"});
+        let progress = json!({"phase": "rolledBack", "haltedBy": "a"});
         assert_eq!(
             samples(with_rollout(&progress, None)),
             [
@@ -173,7 +167,7 @@ mod tests {
             (testing, Some("a"), 1),
             (json!({"phase": "awaitingApproval"}), None, 0),
             (json!({"phase": "paused"}), None, 0),
-            (json!({"phase": "paused", "message": "a: no data"}), None, 1),
+            (json!({"phase": "paused", "haltedBy": "a"}), None, 1),
             (undone, None, 0),
         ] {
             let expected = format!(r#"hanse_rollout_failed{{workload="shop/web"}} {failed}"#);

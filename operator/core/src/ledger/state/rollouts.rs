@@ -187,11 +187,11 @@ impl State {
             Verdict::Inconclusive(gate) => {
                 host.verdict = Some(Verdict::Inconclusive(bounded(&gate)));
                 progress.phase = Phase::Paused;
-                progress.message = bounded(&format!("{member}: {gate}"));
+                blame(progress, member, &gate);
             }
             Verdict::Failed(gate) => {
                 host.verdict = Some(Verdict::Failed(bounded(&gate)));
-                progress.message = bounded(&format!("{member}: {gate}"));
+                blame(progress, member, &gate);
                 // A host that does not revert may have migrated the data.
                 if progress.hosts.values().all(|host| host.reverts) {
                     progress.phase = Phase::RolledBack;
@@ -419,4 +419,10 @@ impl State {
         }
         (!followers.is_empty() || progress.hosts.contains_key(source)).then(|| primary.to_vec())
     }
+}
+
+/// Records the gate of `host` as the cause of a pause or a rollback.
+fn blame(progress: &mut Progress, host: &MemberName, gate: &str) {
+    progress.message = bounded(&format!("{host}: {gate}"));
+    progress.halted_by = Some(host.clone());
 }

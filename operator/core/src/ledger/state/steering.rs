@@ -137,6 +137,7 @@ fn promote(progress: &mut Progress, stage: u32) -> Result<(), Rejection> {
     }
     progress.phase = Phase::RollingOut;
     progress.message.clear();
+    progress.halted_by = None;
     Ok(())
 }
 
