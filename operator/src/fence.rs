@@ -3,6 +3,8 @@
 //! It asks the operators of its member whether the pod may run, and ends the other processes of the pod when none of them has said
 //! so for as long as the last one granted. The operator's own pods answer on `/fence` of their admin endpoint.
 
+mod pause;
+
 use std::{collections::BTreeMap, fs, net::SocketAddr, time::Duration};
 
 use anyhow::{Context, bail, ensure};
@@ -57,6 +59,7 @@ pub async fn run(arguments: FenceArguments) -> anyhow::Result<()> {
         return operators.ask().await.map(drop);
     }
     others()?;
+    pause::start().context("failed to start a thread")?;
     let started = Instant::now();
     let fence = Fence::new(operators.arguments.grace, FIRST_ANSWER_WITHIN);
     let fence = Mutex::new(fence);

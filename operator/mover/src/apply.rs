@@ -3,6 +3,7 @@
 use std::{path::Path, time::SystemTime};
 
 use anyhow::{Result, bail};
+use rustic_core::Id;
 
 use crate::{
     gaps::Gaps,
@@ -42,7 +43,7 @@ pub(crate) fn apply(store: &mut Store, volumes: &Path, delivery: Delivery) -> Re
     let base = held(&store.state(), volumes).filter(|_| discard.is_none());
     let repository = store.indexed()?;
     // Without a copy to return to, damage must show before the first write.
-    let is_irreversible = base.is_none() && has_files(volumes)?;
+    let is_irreversible = base.is_none() && volume::has_files(volumes)?;
     let outline = tree::validate(&repository, copy.snapshot, volumes, is_irreversible)?;
     for volume in volume::list(volumes)? {
         if outline.volumes.get(&volume.name) == Some(&0) && !volume.is_empty()? {
@@ -60,6 +61,7 @@ pub(crate) fn apply(store: &mut Store, volumes: &Path, delivery: Delivery) -> Re
             volumes: outline.volumes.keys().map(|name| name_hash(name)).collect(),
         },
         gaps: delivery.gaps,
+        files: outline.files,
     };
     let base = base.map(|good| good.snapshot);
     store.update(|state| {
@@ -88,15 +90,6 @@ pub(crate) fn held(state: &State, volumes: &Path) -> Option<Received> {
     state.good.filter(|_| is_held && state.pending.is_none())
 }
 
-fn has_files(volumes: &Path) -> Result<bool> {
-    for volume in volume::list(volumes)? {
-        if !volume.is_empty()? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
 /// Finishes an interrupted restore, or else returns to the last good copy. Fills a replaced volume from the store.
 pub(crate) fn resume(store: &mut Store, volumes: &Path) -> Result<()> {
     migrate(store, volumes)?;
@@ -105,7 +98,13 @@ pub(crate) fn resume(store: &mut Store, volumes: &Path) -> Result<()> {
         return refill(store, volumes);
     };
     overwrite::check(volumes, offer_of(&arriving.identity))?;
-    let restored = restore_fully(store, volumes, copy, &arriving.identity, &arriving.gaps);
+    let restored = restore_fully(
+        store,
+        volumes,
+        copy.snapshot,
+        &arriving.identity,
+        &arriving.gaps,
+    );
     conclude(store, volumes, (copy, arriving), restored).map(drop)
 }
 
@@ -121,7 +120,7 @@ pub(crate) fn refill(store: &mut Store, volumes: &Path) -> Result<()> {
     overwrite::check(volumes, offer_of(&identity))?;
     // The store lacks the versions that the volumes kept in place of busy files.
     store.update(|state| state.whole_as_of = None)?;
-    let restored = restore_fully(store, volumes, good, &identity, &state.gaps);
+    let restored = restore_fully(store, volumes, good.snapshot, &identity, &state.gaps);
     let identity = restored
         .inspect_err(|_| _ = store.update(|state| state.good = None))
         .and_then(|_| close(volumes, &identity))?;
@@ -161,6 +160,7 @@ pub(crate) fn migrate(store: &mut Store, volumes: &Path) -> Result<()> {
         state.arriving = state.pending.map(|_| Arriving {
             identity: identity.with(Content::Equal(SystemTime::now())),
             gaps: Gaps::default(),
+            files: 0,
         });
         state.identity = Some(identity);
     })
@@ -175,6 +175,8 @@ fn conclude(
     if restored.is_ok() {
         let identity = close(volumes, &arriving.identity)?;
         store.update(|state| {
+            state.older.extend(state.outgoing(arriving.files));
+            state.files = arriving.files;
             state.whole_as_of = state.as_of();
             state.good = Some(copy);
             state.identity = Some(identity);
@@ -196,7 +198,7 @@ fn roll_back(store: &mut Store, volumes: &Path) -> Result<()> {
     let Some((good, identity)) = state.good.zip(state.identity) else {
         return Ok(());
     };
-    restore_fully(store, volumes, good, &identity, &state.gaps)?;
+    restore_fully(store, volumes, good.snapshot, &identity, &state.gaps)?;
     let identity = close(volumes, &identity)?;
     store.update(|state| {
         state.identity = Some(identity);
@@ -215,13 +217,13 @@ fn close(volumes: &Path, identity: &Identity) -> Result<Identity> {
     Ok(closed)
 }
 
-fn restore_fully(
+pub(crate) fn restore_fully(
     store: &Store,
     volumes: &Path,
-    copy: Received,
+    snapshot: Id,
     identity: &Identity,
     gaps: &Gaps,
 ) -> Result<Gaps> {
     volume::mark_all(volumes, &identity.with(Content::Partial))?;
-    problem::contain(|| restore(&store.indexed()?, copy.snapshot, None, volumes, gaps))
+    problem::contain(|| restore(&store.indexed()?, snapshot, None, volumes, gaps))
 }

@@ -9,8 +9,10 @@ use crate::{
     apply::{self, Delivery},
     gaps::Gaps,
     identity::Position,
+    older::{self, Listed, Reason},
     orders, overwrite,
     problem::{self, Cause, contain},
+    rewind,
     state::Received,
     store::Store,
     transfer::transfer,
@@ -57,10 +59,24 @@ impl Follower {
     /// `is_last` asks for the last copy of a handover, which lacks no file.
     pub(crate) fn fetch(&mut self, is_last: bool) -> Result<Received> {
         self.inspect()?;
+        self.release_replaced_files()?;
         // The check of the primary's offer names the volume that this fails for.
         _ = apply::refill(&mut self.store, &self.paths.volumes);
         let delivery = contain(|| transfer(&self.store, &self.source, &self.paths, is_last))?;
         Ok(self.delivered.insert(delivery).copy)
+    }
+
+    /// A `resync` gives up all data of this member, so it also frees a store that is full of saved files.
+    fn release_replaced_files(&mut self) -> Result<()> {
+        let order = orders::unused_discard(&self.paths, self.store.state().discarded);
+        if order.is_none_or(|epoch| orders::saves(&self.paths, epoch)) {
+            return Ok(());
+        }
+        self.store.update(|state| {
+            state
+                .older
+                .retain(|copy| copy.listed.reason != Reason::Replaced);
+        })
     }
 
     fn inspect(&mut self) -> Result<()> {
@@ -82,12 +98,41 @@ impl Follower {
             gaps: Gaps::default(),
             discard: orders::unused_discard(&self.paths, self.store.state().discarded),
         });
-        let gaps = contain(|| apply::apply(&mut self.store, &self.paths.volumes, delivery))?;
+        let (store, volumes) = (&mut self.store, &self.paths.volumes);
+        if let Some(epoch) = delivery
+            .discard
+            .filter(|epoch| orders::saves(&self.paths, *epoch))
+        {
+            contain(|| rewind::save_volumes(store, volumes, epoch))?;
+        }
+        let gaps = contain(|| apply::apply(store, volumes, delivery))?;
+        if let Err(error) = self.thin_out() {
+            tracing::warn!(error = problem::message(&error), "cannot drop older copies");
+        }
         if gaps.is_empty() {
             Ok(())
         } else {
             Err(gaps.into())
         }
+    }
+
+    fn thin_out(&mut self) -> Result<()> {
+        let (retention, now) = (
+            orders::retention(&self.paths)?,
+            older::seconds(SystemTime::now()),
+        );
+        self.store
+            .update(|state| older::thin_out(&mut state.older, retention, now))
+    }
+
+    /// The older copies, the oldest first.
+    pub(crate) fn older(&self) -> Vec<Listed> {
+        self.store
+            .state()
+            .older
+            .iter()
+            .map(|copy| copy.listed)
+            .collect()
     }
 
     /// The moment before which the volumes have all writes, if they hold a copy.
@@ -106,7 +151,7 @@ impl Follower {
 
     /// Forgets, prunes and repairs as the outcome of an attempt requires. A failure here fails no copy.
     pub(crate) fn tidy(&mut self, outcome: &Result<()>) {
-        let store = &mut self.store;
+        let (store, volumes) = (&mut self.store, &self.paths.volumes);
         let tidied = contain(|| match outcome {
             Err(error) if !error.is::<Gaps>() => {
                 upkeep::after_failure(store, problem::cause(error))
@@ -116,7 +161,10 @@ impl Follower {
         let Err(error) = tidied else { return };
         tracing::warn!(error = problem::message(&error), "cannot tidy the store");
         if problem::cause(&error) == Some(Cause::Damaged)
-            && let Err(error) = contain(|| upkeep::remove_damaged_files(store))
+            && let Err(error) = contain(|| {
+                upkeep::remove_damaged_files(store)?;
+                upkeep::drop_damaged_copies(store, volumes)
+            })
         {
             tracing::warn!(error = problem::message(&error), "cannot repair the store");
         }

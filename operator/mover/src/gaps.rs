@@ -49,7 +49,7 @@ impl Gaps {
 
     pub(crate) fn add_changing(&mut self, path: &Path) {
         self.is_busy = true;
-        let cause = "it changed during each read; give a database its own replication";
+        let cause = "it changed during each read; a database needs `data.consistency: Paused`";
         self.add(path, cause);
     }
 

@@ -28,15 +28,19 @@ mod identity;
 mod link;
 mod local;
 mod mode;
+mod moment;
 mod net;
+mod older;
 mod orders;
 mod overwrite;
+mod pause;
 mod primary;
 mod problem;
 mod protocol;
 mod reader;
 mod remote;
 mod restore;
+mod rewind;
 mod scan;
 mod schedule;
 mod source;
@@ -53,6 +57,7 @@ mod volume;
 mod xattrs;
 
 use std::{
+    env,
     net::TcpListener,
     sync::{Arc, mpsc},
     thread,
@@ -61,13 +66,17 @@ use std::{
 use anyhow::{Context, Result};
 use parking_lot::Mutex;
 
-use crate::status::{Age, Status};
 pub use crate::{
     arguments::{Arguments, Paths, Role},
     follower::Follower,
+    pause::{Pausable, obey_pauses},
     primary::Primary,
     problem::Cause,
     state::Received,
+};
+use crate::{
+    rewind::Rewind,
+    status::{Age, Status},
 };
 
 /// Runs the mover. It blocks, and returns only if it cannot start.
@@ -112,7 +121,9 @@ fn run_with(arguments: Arguments, status_listener: TcpListener) -> Result<()> {
         }
         Role::Primary => {
             status::start(status_listener, status.clone())?;
-            schedule::serve(&arguments.paths, arguments.listen, &status)
+            let rewind = env::var("HANSE_MOVER_REWIND").ok();
+            let rewind = rewind.as_deref().and_then(Rewind::parse);
+            schedule::serve(&arguments.paths, arguments.listen, rewind, &status)
         }
         Role::Idle => {
             status.lock().ready = true;

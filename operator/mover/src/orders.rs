@@ -1,8 +1,10 @@
-//! The decisions of the ledger about these volumes. The operator puts each into the mover's Secret, beside the password.
+//! The settings of the workload, and the decisions of the ledger about these volumes. The operator puts each into the mover's Secret, beside the password.
 
-use std::fs;
+use std::{fs, io};
 
-use crate::Paths;
+use anyhow::Result;
+
+use crate::{Paths, older::Retention};
 
 /// The epoch at which the owner let this primary start with its volumes as they are.
 pub(crate) fn adopt(paths: &Paths) -> Option<u64> {
@@ -18,6 +20,24 @@ pub(crate) fn expects_data(paths: &Paths) -> bool {
 pub(crate) fn unused_discard(paths: &Paths, used: Option<u64>) -> Option<u64> {
     let epoch = read(paths, "discard")?.trim().parse().ok();
     epoch.filter(|_| epoch != used)
+}
+
+/// Whether the application is paused for each copy.
+pub(crate) fn pauses(paths: &Paths) -> bool {
+    read(paths, "pause").is_some()
+}
+
+/// Whether a follower saves its files before it obeys the order to discard them of this epoch.
+pub(crate) fn saves(paths: &Paths, discard: u64) -> bool {
+    read(paths, "save").is_some_and(|epoch| epoch.trim().parse() == Ok(discard))
+}
+
+/// The older copies to keep. A setting that cannot be read is an error, so that it removes no copy.
+pub(crate) fn retention(paths: &Paths) -> Result<Retention> {
+    match fs::read(paths.secret_file.with_file_name("keep")) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Retention::default()),
+        text => Ok(serde_json::from_slice(&text?)?),
+    }
 }
 
 fn read(paths: &Paths, key: &str) -> Option<String> {

@@ -2,27 +2,30 @@
 
 use std::{
     net::{SocketAddr, TcpListener, TcpStream},
-    path::Path,
-    slice,
     sync::Arc,
     thread,
+    time::{Duration, Instant, SystemTime},
 };
 
 use anyhow::{Context, Result, anyhow, ensure};
 use parking_lot::Mutex;
-use rustic_core::{BackupOptions, Credentials, Id, ParentOptions, repofile::SnapshotFile};
+use rustic_core::{Credentials, Id, ReadSource, repofile::SnapshotFile};
 
 use crate::{
     Paths, backend,
     gaps::Gaps,
     handshake,
     link::Link,
+    moment::{AtRest, Moment},
     net::{self, Slots},
+    orders,
+    pause::{self, Pauses},
     problem::{self, of_rustic},
     protocol::{Call, Request},
     remote::{REPLY_PATIENCE, Remote},
-    scan::{Scan, Scanned},
+    scan::Scan,
     source::{Finished, Source},
+    store::archive,
     volume,
 };
 
@@ -32,29 +35,42 @@ const MAX_FOLLOWERS: usize = 10;
 const MAX_CONNECTIONS: usize = 64;
 /// The passes of one copy while files change or move under it. A further pass reads only the changed files.
 const MAX_PASSES: usize = 4;
+/// The files that change during a pass of this length fit into a pause.
+const SHORT_PASS: Duration = Duration::from_secs(30);
 
 /// A primary that serves followers until the process ends.
 pub struct Primary {
     address: SocketAddr,
+    served: Arc<Served>,
+}
+
+/// The state that the threads of all followers share.
+struct Served {
     paths: Paths,
-    source: Arc<Mutex<Source>>,
+    source: Mutex<Source>,
+    pauses: Pauses,
 }
 
 impl Primary {
     /// Finishes an interrupted restore, takes over the volumes, and serves followers in the background. Fails for volumes that were
     /// replaced by empty, older or other volumes.
     pub fn start(paths: Paths, listen: SocketAddr) -> Result<Self> {
-        let source = Arc::new(Mutex::new(Source::take_over(&paths)?));
+        let served = Arc::new(Served {
+            source: Mutex::new(Source::take_over(&paths)?),
+            pauses: Pauses::default(),
+            paths,
+        });
+        // A pause names the cause if the files are missing.
+        _ = pause::prepare(&served.paths.store);
         let listener =
             TcpListener::bind(listen).with_context(|| format!("cannot listen on {listen}"))?;
         let primary = Self {
             address: listener.local_addr()?,
-            paths: paths.clone(),
-            source: source.clone(),
+            served: served.clone(),
         };
         let followers = Slots::new(MAX_FOLLOWERS);
         let handle = move |stream| {
-            if let Err(error) = serve(stream, &paths, &source, &followers) {
+            if let Err(error) = serve(stream, &served, &followers) {
                 tracing::warn!(error = problem::message(&error), "cannot serve a follower");
             }
         };
@@ -69,24 +85,20 @@ impl Primary {
 
     /// Fails while a volume is not the volume that it took over, unless the owner has accepted the replacement.
     pub(crate) fn check(&self) -> Result<()> {
-        let mut source = self.source.lock();
+        let mut source = self.served.source.lock();
         if source.check().is_err() {
-            *source = Source::take_over(&self.paths)?;
+            *source = Source::take_over(&self.served.paths)?;
         }
         Ok(())
     }
 }
 
-fn serve(
-    stream: TcpStream,
-    paths: &Paths,
-    source: &Mutex<Source>,
-    followers: &Slots,
-) -> Result<()> {
-    let session = handshake::as_primary(&stream, &handshake::read_secret(&paths.secret_file)?)?;
+fn serve(stream: TcpStream, served: &Served, followers: &Slots) -> Result<()> {
+    let secret = handshake::read_secret(&served.paths.secret_file)?;
+    let session = handshake::as_primary(&stream, &secret)?;
     let link = Arc::new(Link::new(stream, session)?);
     let outcome = match followers.take() {
-        Some(_slot) => problem::contain(|| back_up(&link, &paths.volumes, source)),
+        Some(_slot) => problem::contain(|| back_up(&link, served)),
         None => Err(anyhow!("it serves {MAX_FOLLOWERS} followers already")),
     };
     let sent = match &outcome {
@@ -100,8 +112,8 @@ fn serve(
     outcome.and(sent)
 }
 
-fn back_up(link: &Arc<Link>, volumes: &Path, source: &Mutex<Source>) -> Result<(Call, Gaps)> {
-    let (offered, number) = source.lock().begin()?;
+fn back_up(link: &Arc<Link>, served: &Served) -> Result<(Call, Gaps)> {
+    let (offered, number) = served.source.lock().begin()?;
     let dataset = offered.dataset;
     let offer = Call::Offer {
         dataset,
@@ -111,61 +123,117 @@ fn back_up(link: &Arc<Link>, volumes: &Path, source: &Mutex<Source>) -> Result<(
     let (request, _) = link
         .receive::<Request>(REPLY_PATIENCE)
         .context("the follower requested no copy")?;
-    let reads_all = request.is_last && volume::hides_mapped_writes(volumes)?;
-    let parent = request.parent.filter(|_| !reads_all);
-    let (mut snapshot, mut scanned) = pass(link, volumes, &request, parent)?;
-    for _ in 1..MAX_PASSES {
-        if scanned.gaps.is_busy {
-            (snapshot, scanned) = pass(link, volumes, &request, Some(*snapshot.id))?;
-        }
-    }
-    let gaps = scanned.gaps;
+    let copy = Copying {
+        link,
+        request: &request,
+        served,
+    };
+    // The application has ended before the last copy of a handover.
+    let made = if orders::pauses(&served.paths) && !request.is_last {
+        copy.of_one_moment()?
+    } else {
+        copy.live()?
+    };
+    let gaps = made.gaps;
     ensure!(
         gaps.is_empty() || request.keeps_gaps && !request.is_last,
         "{gaps}"
     );
-    let is_exact = gaps.is_empty() && (request.is_last || scanned.was_quiet);
-    let position = source.lock().finish(&Finished {
+    let position = served.source.lock().finish(&Finished {
         number,
-        tree: snapshot.tree,
-        last_write: is_exact.then_some(scanned.newest),
+        tree: made.snapshot.tree,
+        last_write: made.last_write.filter(|_| gaps.is_empty()),
     })?;
     ensure!(
         position.dataset == dataset,
         "the volumes were replaced during the copy"
     );
     let complete = Call::Complete {
-        snapshot: *snapshot.id,
+        snapshot: *made.snapshot.id,
         position: Some(position),
     };
     Ok((complete, gaps))
 }
 
-/// Backs the volumes up once. It reads the files that differ from `parent`.
-fn pass(
-    link: &Arc<Link>,
-    volumes: &Path,
-    request: &Request,
-    parent: Option<Id>,
-) -> Result<(SnapshotFile, Scanned)> {
-    let repository = backend::repository(Remote::new(link.clone()))?
-        .open(&Credentials::Masterkey(request.key.clone()))
-        .and_then(rustic_core::Repository::to_indexed_ids)
-        .map_err(of_rustic)?;
-    let parents: Vec<_> = parent.iter().map(|id| id.to_hex().to_string()).collect();
-    let parent = ParentOptions::default()
-        .parents(parents)
-        .force(parent.is_none())
-        // rustic_core 0.13 compares inode numbers only with this option set. They tell swapped directories apart.
-        .ignore_inode(true);
-    let options = BackupOptions::default().no_scan(true).parent_opts(parent);
-    let scan = Scan::new(volumes, link.clone());
-    let snapshot = repository.archive(
-        &options,
-        &scan,
-        SnapshotFile::default(),
-        slice::from_ref(&volumes.to_owned()),
-    );
-    let scanned = scan.finish()?;
-    Ok((snapshot.map_err(of_rustic)?, scanned))
+/// One follower's request.
+struct Copying<'a> {
+    link: &'a Arc<Link>,
+    request: &'a Request,
+    served: &'a Served,
+}
+
+/// A snapshot in the follower's repository.
+struct Made {
+    snapshot: SnapshotFile,
+    gaps: Gaps,
+    /// The latest mtime, if each later write leaves a later mtime.
+    last_write: Option<SystemTime>,
+}
+
+impl Copying<'_> {
+    fn live(&self) -> Result<Made> {
+        let is_last = self.request.is_last;
+        let reads_all = is_last && volume::hides_mapped_writes(&self.served.paths.volumes)?;
+        let (mut parent, mut passes) = (self.request.parent.filter(|_| !reads_all), 0);
+        loop {
+            let scan = self.scan();
+            let snapshot = self.send(&scan, parent);
+            let (scanned, snapshot) = (scan.finish()?, snapshot?);
+            (parent, passes) = (Some(*snapshot.id), passes + 1);
+            if !scanned.gaps.is_busy || passes == MAX_PASSES {
+                return Ok(Made {
+                    snapshot,
+                    gaps: scanned.gaps,
+                    last_write: (is_last || scanned.was_quiet).then_some(scanned.newest),
+                });
+            }
+        }
+    }
+
+    fn of_one_moment(&self) -> Result<Made> {
+        let (first, parent) = self.send_files_at_rest()?;
+        let store = &self.served.paths.store;
+        let spool =
+            Arc::new(tempfile::tempfile_in(store).context("cannot write to the primary's store")?);
+        let scan = self.scan();
+        let pauses = &self.served.pauses;
+        let moment = pauses.during(store, |pause| Moment::capture(&scan, &first, &spool, pause))?;
+        let snapshot = self.send(&moment, Some(parent));
+        let gaps = scan.gaps()?;
+        ensure!(!gaps.is_busy, "{gaps}");
+        Ok(Made {
+            snapshot: snapshot?,
+            gaps,
+            last_write: None,
+        })
+    }
+
+    /// Repeats a long pass, because the pause has to spool every file that has changed since the pass began.
+    fn send_files_at_rest(&self) -> Result<(AtRest, Id)> {
+        let (mut parent, mut passes) = (self.request.parent, 0);
+        loop {
+            let (scan, began) = (self.scan(), Instant::now());
+            let pass = AtRest::new(scan.clone());
+            let snapshot = self.send(&pass, parent);
+            let snapshot = *scan.gaps().and(snapshot)?.id;
+            (parent, passes) = (Some(snapshot), passes + 1);
+            if began.elapsed() < SHORT_PASS || passes == MAX_PASSES {
+                return Ok((pass, snapshot));
+            }
+        }
+    }
+
+    fn scan(&self) -> Scan {
+        Scan::new(&self.served.paths.volumes, Some(self.link.clone()))
+    }
+
+    fn send<S>(&self, files: &S, parent: Option<Id>) -> Result<SnapshotFile>
+    where
+        S: ReadSource<Open: Send, Iter: Send> + 'static,
+    {
+        let repository = backend::repository(Remote::new(self.link.clone()))?
+            .open(&Credentials::Masterkey(self.request.key.clone()))
+            .map_err(of_rustic)?;
+        archive(repository, files, parent, &self.served.paths.volumes)
+    }
 }

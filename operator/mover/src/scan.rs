@@ -43,7 +43,8 @@ const BUSY_SEARCHES: usize = 3;
 #[derive(Clone)]
 pub(crate) struct Scan {
     volumes: Arc<Path>,
-    link: Arc<Link>,
+    /// The follower, unless the copy goes into the own store.
+    link: Option<Arc<Link>>,
     start: SystemTime,
     found: Arc<Mutex<Found>>,
 }
@@ -67,7 +68,7 @@ pub(crate) struct Scanned {
 }
 
 impl Scan {
-    pub(crate) fn new(volumes: &Path, link: Arc<Link>) -> Self {
+    pub(crate) fn new(volumes: &Path, link: Option<Arc<Link>>) -> Self {
         Self {
             volumes: volumes.into(),
             link,
@@ -76,13 +77,32 @@ impl Scan {
         }
     }
 
-    /// Ends the pass, and looks for files that moved past it. Fails if the scan has lost a volume or its follower.
-    pub(crate) fn finish(&self) -> Result<Scanned> {
-        ensure!(!self.link.is_broken(), "the follower is gone");
-        let mut found = std::mem::take(&mut *self.found.lock());
+    pub(crate) fn volumes(&self) -> &Path {
+        &self.volumes
+    }
+
+    fn has_lost_follower(&self) -> bool {
+        self.link.as_ref().is_some_and(|link| link.is_broken())
+    }
+
+    /// Fails if the scan has lost a volume or its follower.
+    fn take_findings(&self) -> Result<Found> {
+        ensure!(!self.has_lost_follower(), "the follower is gone");
+        let found = std::mem::take(&mut *self.found.lock());
         if let Some(failure) = found.failure {
             bail!(failure);
         }
+        Ok(found)
+    }
+
+    /// Ends a pass over volumes in which nothing has moved.
+    pub(crate) fn gaps(&self) -> Result<Gaps> {
+        Ok(self.take_findings()?.gaps)
+    }
+
+    /// Ends the pass, and looks for files that moved past it.
+    pub(crate) fn finish(&self) -> Result<Scanned> {
+        let mut found = self.take_findings()?;
         let (newest, start) = (found.newest.unwrap_or_default(), self.start.try_into()?);
         let was_quiet = newest < start && reader::is_settled(newest, start);
         for _ in 0..if was_quiet { 1 } else { BUSY_SEARCHES } {
@@ -98,7 +118,7 @@ impl Scan {
         })
     }
 
-    fn note(&self, path: &Path, error: &io::Error) {
+    pub(crate) fn note(&self, path: &Path, error: &io::Error) {
         let mut found = self.found.lock();
         let is_torn = matches!(error.get_ref(), Some(cause) if cause.is::<Torn>());
         match Errno::from_io_error(error) {
@@ -171,7 +191,7 @@ impl Iterator for Walk {
     type Item = RusticResult<ReadSourceEntry<Unread>>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        while !self.scan.link.is_broken() {
+        while !self.scan.has_lost_follower() {
             let level = self.levels.last_mut()?;
             let Some(name) = level.names.next() else {
                 self.levels.pop();
@@ -297,7 +317,7 @@ fn file_node(name: &OsStr, found: &fs::Metadata, stat: &Stat) -> Node {
 pub(crate) struct Unread {
     scan: Scan,
     path: PathBuf,
-    file: File,
+    pub file: File,
     size: u64,
 }
 
@@ -324,7 +344,7 @@ pub(crate) struct Reading {
 
 impl Read for Reading {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.scan.link.is_broken() {
+        if self.scan.has_lost_follower() {
             return Err(io::Error::other("the follower is gone"));
         }
         self.reader.read(buffer).inspect_err(|error| {

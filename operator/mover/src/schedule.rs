@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use crate::{
     Cause, Follower, Paths, Primary,
     gaps::Gaps,
-    problem,
+    pause, problem,
+    rewind::{self, Rewind},
     status::{Age, Status},
 };
 
@@ -27,12 +28,22 @@ const MIN_SPACING: Duration = Duration::from_millis(250);
 pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Serves followers while the volumes hold the workload's data, and is not ready otherwise.
-pub(crate) fn serve(paths: &Paths, listen: SocketAddr, status: &Mutex<Status>) -> ! {
+pub(crate) fn serve(
+    paths: &Paths,
+    listen: SocketAddr,
+    rewind: Option<Rewind>,
+    status: &Mutex<Status>,
+) -> ! {
     let mut primary: Option<Primary> = None;
     loop {
         let outcome = match &primary {
             Some(primary) => primary.check(),
-            None => Primary::start(paths.clone(), listen).map(|started| primary = Some(started)),
+            None => rewind
+                .map_or(Ok(()), |order| {
+                    problem::contain(|| rewind::rewind(paths, order))
+                })
+                .and_then(|()| Primary::start(paths.clone(), listen))
+                .map(|started| primary = Some(started)),
         };
         status.lock().ready = outcome.is_ok();
         publish_problem(&outcome, status);
@@ -102,7 +113,10 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
         if status.age.map(|age| age.as_of) != as_of {
             status.age = as_of.map(Age::since);
         }
-        status.is_busy = gaps.is_some_and(|gaps| gaps.is_busy);
+        status.older = follower.older();
+        let lacks_pause =
+            error.is_some_and(|error| error.root_cause().to_string().starts_with(pause::FAILED));
+        status.is_busy = lacks_pause || gaps.is_some_and(|gaps| gaps.is_busy);
         status.has_diverged = match error.and_then(problem::cause) {
             Some(Cause::OtherDataset) => true,
             // Without an offer, the last answer holds.

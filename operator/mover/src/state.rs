@@ -6,7 +6,13 @@ use anyhow::{Context, Result};
 use rustic_core::Id;
 use serde::{Deserialize, Serialize};
 
-use crate::{disk, gaps::Gaps, identity::Identity, problem::of_store};
+use crate::{
+    disk,
+    gaps::Gaps,
+    identity::Identity,
+    older::{Listed, Older, Reason, seconds},
+    problem::of_store,
+};
 
 const FILE: &str = "state.json";
 const DRAFT: &str = "state.json.new";
@@ -32,6 +38,8 @@ pub(crate) struct Size {
 pub(crate) struct Arriving {
     pub identity: Identity,
     pub gaps: Gaps,
+    #[serde(default)]
+    pub files: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,9 +68,35 @@ pub(crate) struct State {
     /// The last orders of the owner that were used. Each holds once.
     pub adopted: Option<u64>,
     pub discarded: Option<u64>,
+    pub rewound: Option<u64>,
+    /// The order to discard for which the files were saved.
+    pub saved: Option<u64>,
+    /// The number of files in `good`.
+    pub files: u64,
+    /// The older copies, the oldest first.
+    pub older: Vec<Older>,
 }
 
 impl State {
+    /// The last good copy, when a copy with `next_files` files replaces it. A copy that lacks a busy file is of no moment, and is not kept.
+    pub(crate) fn outgoing(&self, next_files: u64) -> Option<Older> {
+        let good = self.good.filter(|_| !self.gaps.is_busy)?;
+        let reason = if next_files * 2 < self.files {
+            Reason::BeforeRemoval
+        } else {
+            Reason::Schedule
+        };
+        Some(Older {
+            listed: Listed {
+                as_of: seconds(good.as_of),
+                files: self.files,
+                reason,
+            },
+            snapshot: good.snapshot,
+            gaps: self.gaps.clone(),
+        })
+    }
+
     /// The moment before which the last good copy has all writes.
     pub(crate) fn as_of(&self) -> Option<SystemTime> {
         let good = self.good?;

@@ -11,7 +11,10 @@ use std::{
 
 use parking_lot::Mutex;
 
-use crate::net::{self, Until};
+use crate::{
+    net::{self, Until},
+    older::Listed,
+};
 
 /// The connections at once: the kubelet, the operator and Prometheus, with ample room.
 const MAX_CONNECTIONS: usize = 32;
@@ -54,6 +57,7 @@ pub(crate) struct Status {
     pub handover: Option<u64>,
     /// The message of the last attempt, if it failed.
     pub problem: Option<String>,
+    pub older: Vec<Listed>,
     /// Wakes a follower. The channel holds one request, so further requests coalesce.
     pub trigger: Option<SyncSender<()>>,
 }
@@ -149,6 +153,9 @@ pub(crate) fn metrics(status: &Status) -> String {
             "The last attempt to copy failed.",
             format!("{{message=\"{message}\"}} 1"),
         );
+    }
+    for copy in &status.older {
+        _ = writeln!(text, "# KEPT {}", serde_json::json!(copy));
     }
     text
 }

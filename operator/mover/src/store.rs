@@ -5,15 +5,16 @@ use std::path::{Path, PathBuf};
 use aes256ctr_poly1305aes::{Aes256CtrPoly1305Aes, aead::Aead};
 use anyhow::{Result, anyhow};
 use rustic_core::{
-    Credentials, FileType, Id, IndexedFullStatus, KeyOptions, OpenStatus, Repository,
-    repofile::{Chunker, ConfigFile, KeyFile, MasterKey},
+    BackupOptions, Credentials, FileType, Id, IndexedFullStatus, KeyOptions, OpenStatus,
+    ParentOptions, ReadSource, Repository,
+    repofile::{Chunker, ConfigFile, KeyFile, MasterKey, SnapshotFile},
 };
 
 use crate::{
     backend::{self, Files},
     handshake::random,
     local::{Local, id_of},
-    problem::{damaged, of_rustic, of_store},
+    problem::{Cause, damaged, of_rustic, of_store},
     state::{self, State},
 };
 
@@ -85,9 +86,47 @@ impl Store {
         open().map_err(of_store)
     }
 
+    /// The cause of a failed write by rustic, whose errors do not name it.
+    pub(crate) fn cause_of_failure(&self) -> Cause {
+        let free =
+            rustix::fs::statvfs(&self.directory).map(|found| found.f_bavail * found.f_frsize);
+        match free {
+            Ok(bytes) if bytes < 2 * u64::from(PACK_BYTES) => Cause::StoreFull,
+            Ok(_) | Err(_) => Cause::StoreFailed,
+        }
+    }
+
     pub(crate) fn indexed(&self) -> Result<Indexed> {
         self.repository()?.to_indexed().map_err(damaged)
     }
+}
+
+/// Makes a snapshot of the `files` below `volumes`. It reads the files that differ from `parent`.
+pub(crate) fn archive<S>(
+    repository: Repository<OpenStatus>,
+    files: &S,
+    parent: Option<Id>,
+    volumes: &Path,
+) -> Result<SnapshotFile>
+where
+    S: ReadSource<Open: Send, Iter: Send> + 'static,
+{
+    let parents: Vec<_> = parent.iter().map(|id| id.to_hex().to_string()).collect();
+    let parent = ParentOptions::default()
+        .parents(parents)
+        .force(parent.is_none())
+        // rustic_core 0.13 compares inode numbers only with this option set. They tell swapped directories apart.
+        .ignore_inode(true);
+    let options = BackupOptions::default().no_scan(true).parent_opts(parent);
+    let repository = repository.to_indexed_ids().map_err(of_rustic)?;
+    repository
+        .archive(
+            &options,
+            files,
+            SnapshotFile::default(),
+            &[volumes.to_owned()],
+        )
+        .map_err(of_rustic)
 }
 
 /// Writes the config last, so that an interrupted creation starts again.

@@ -6,6 +6,8 @@ mod faults;
 mod files;
 mod hostile;
 mod identity;
+mod moments;
+mod older;
 mod release;
 mod status;
 mod wire;

@@ -103,6 +103,8 @@ pub(crate) struct Outline {
     pub volumes: BTreeMap<OsString, usize>,
     /// The latest mtime.
     pub newest: SystemTime,
+    /// The number of entries that are no directories.
+    pub files: u64,
 }
 
 /// Checks a whole copy before the first write. With `read_data`, it also decrypts every chunk.
@@ -117,6 +119,7 @@ pub(crate) fn validate(
     let mut outline = Outline {
         volumes: BTreeMap::new(),
         newest: SystemTime::UNIX_EPOCH,
+        files: 0,
     };
     while let Some((tree, depth, volume)) = queue.pop() {
         let entries = entries(repository, tree, depth)?;
@@ -136,6 +139,8 @@ pub(crate) fn validate(
             }
             if node.is_dir() {
                 queue.push((subtree(&node)?, depth + 1, (depth == 0).then_some(name)));
+            } else {
+                outline.files += 1;
             }
             for chunk in chunks(&node) {
                 chunk_length(repository, chunk)?;

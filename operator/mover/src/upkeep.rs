@@ -1,14 +1,18 @@
 //! Keeps a follower's repository bounded and usable.
 
+use std::path::Path;
+
 use anyhow::Result;
 use rustic_core::{FileType, LimitOption, PruneOptions, RepairIndexOptions, repofile::IndexFile};
 
 use crate::{
     backend::Files,
     local::id_of,
-    problem::{Cause, of_rustic},
+    older,
+    problem::{self, Cause, of_rustic},
     state::Size,
     store::Store,
+    tree,
 };
 
 /// A prune is due when the packs have grown by a quarter, so that its cost is proportional to the bytes received.
@@ -37,7 +41,7 @@ pub(crate) fn after_failure(store: &mut Store, cause: Option<Cause>) -> Result<(
         Some(Cause::Unreachable | Cause::NoSecret | Cause::WrongSecret | Cause::OtherDataset) => {
             return Ok(());
         }
-        Some(Cause::StoreFull) => return forget(store).and_then(|()| prune(store, 0)),
+        Some(Cause::StoreFull) => return make_room(store),
         Some(Cause::Damaged) => remove_damaged_files(store)?,
         // The packs of an unfinished transfer enter the index, so that the next transfer does not send their blobs again.
         Some(Cause::Interrupted | Cause::PrimaryFailed) => rebuild_index(store)?,
@@ -49,6 +53,33 @@ pub(crate) fn after_failure(store: &mut Store, cause: Option<Cause>) -> Result<(
         prune(store, MAX_REPACK_PERCENT)?;
     }
     Ok(())
+}
+
+/// Removes the rest of the failed transfer, and one older copy. The first prune leaves room to write the state.
+fn make_room(store: &mut Store) -> Result<()> {
+    forget(store)?;
+    prune(store, 0)?;
+    if store.state().older.is_empty() {
+        return Ok(());
+    }
+    store.update(|state| older::give_way(&mut state.older))?;
+    forget(store)?;
+    prune(store, 0).and_then(|()| prune(store, MAX_REPACK_PERCENT))
+}
+
+/// Drops the older copies that a repair has left incomplete, because no prune works while a snapshot lacks a blob.
+pub(crate) fn drop_damaged_copies(store: &mut Store, volumes: &Path) -> Result<()> {
+    let (repository, mut kept) = (store.indexed()?, store.state().older);
+    kept.retain(|copy| {
+        let validated = tree::validate(&repository, copy.snapshot, volumes, false);
+        let is_damaged = validated.err().as_ref().and_then(problem::cause) == Some(Cause::Damaged);
+        if is_damaged {
+            tracing::error!(copy = ?copy.listed, "an older copy is damaged, and is dropped");
+        }
+        !is_damaged
+    });
+    store.update(|state| state.older = kept)?;
+    forget(store)
 }
 
 /// Removes the damaged files and their blobs from the index, so that the next copy brings those blobs again.
@@ -78,14 +109,13 @@ fn rebuild_index(store: &Store) -> Result<()> {
         .map_err(of_rustic)
 }
 
-/// Removes every snapshot but the last good copy and the pending copy.
+/// Removes every snapshot but the last good copy, the pending copy and the older copies.
 fn forget(store: &Store) -> Result<()> {
     let state = store.state();
     for (id, _) in store.files.list(FileType::Snapshot)? {
-        if ![state.good, state.pending]
-            .iter()
-            .flatten()
-            .any(|copy| copy.snapshot == id)
+        let mut current = [state.good, state.pending].into_iter().flatten();
+        if current.all(|copy| copy.snapshot != id)
+            && state.older.iter().all(|copy| copy.snapshot != id)
         {
             store.files.remove(FileType::Snapshot, &id)?;
         }
@@ -101,9 +131,7 @@ fn prune(store: &mut Store, repack_percent: u64) -> Result<()> {
         .max_unused(LimitOption::Percentage(MAX_UNUSED_PERCENT))
         .max_repack(LimitOption::Percentage(repack_percent));
     let repository = store.repository()?;
-    let plan = repository
-        .prune_plan(&options)
-        .map_err(crate::problem::damaged)?;
+    let plan = repository.prune_plan(&options).map_err(problem::damaged)?;
     repository.prune(&options, plan).map_err(of_rustic)?;
     let pruned = size(store)?;
     store.update(|state| state.pruned = pruned)

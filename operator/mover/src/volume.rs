@@ -58,6 +58,15 @@ pub(crate) fn mark_all(directory: &Path, identity: &Identity) -> Result<()> {
     included.try_for_each(|volume| volume.mark(identity))
 }
 
+pub(crate) fn has_files(volumes: &Path) -> Result<bool> {
+    for volume in list(volumes)? {
+        if !volume.is_empty()? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Whether a volume is a `tmpfs`, which writes no page back, so that writes through `mmap` need not change a file's times.
 pub(crate) fn hides_mapped_writes(directory: &Path) -> Result<bool> {
     const TMPFS_MAGIC: u32 = 0x0102_1994;

@@ -122,6 +122,7 @@ fn interrupt_restore(site: &Site, source: &str) -> Received {
         arriving: Some(Arriving {
             identity,
             gaps: Gaps::default(),
+            files: 1,
         }),
         ..before
     };

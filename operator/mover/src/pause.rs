@@ -1,0 +1,206 @@
+//! Pauses the application. The mover and the fences of the application's pods share a node, and speak through two locks in the store.
+//!
+//! The mover locks [`REQUEST`] while it wants the pause. Each fence holds [`RUNNING`] shared while its processes may run, so the mover's
+//! exclusive lock on that file proves that all of them have stopped. The kernel frees the locks of a mover that dies.
+
+use std::{
+    fs::{self, File, Permissions},
+    io,
+    os::unix::fs::{FileExt, PermissionsExt},
+    path::Path,
+    thread,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use parking_lot::Mutex;
+
+use crate::{handshake::random, problem};
+
+const REQUEST: &str = "pause.request";
+const RUNNING: &str = "pause.running";
+
+/// The longest pause. A liveness probe with default settings needs three times as long to restart a container.
+const MAX_PAUSE: Duration = Duration::from_secs(if cfg!(test) { 2 } else { 10 });
+
+/// After a pause the application runs this many times as long, so that it is stopped for at most a fifth of the time.
+const REST_FACTOR: u32 = 4;
+
+/// The same after two failed pauses in a row, which stop the application for nothing.
+const REST_FACTOR_WHILE_FAILING: u32 = 60;
+
+/// The start of the message about a failed pause. The last copy of a handover needs no pause, so such a follower can still take over.
+pub(crate) const FAILED: &str = "the pause failed";
+
+/// The time between two looks of a fence at the request.
+const FENCE_LOOKS_EVERY: Duration = Duration::from_millis(20);
+const MOVER_LOOKS_EVERY: Duration = Duration::from_millis(1);
+
+/// The random bytes in [`REQUEST`] that tell one pause from the next.
+type Token = [u8; 8];
+
+/// The processes of one pod.
+pub trait Pausable {
+    /// Stops them, and returns whether all have stopped before `deadline`.
+    fn stop(&self, deadline: Instant) -> bool;
+    /// Lets them run.
+    fn resume(&self);
+}
+
+/// The side of a fence. It ends each pause after ten seconds, whatever the mover does.
+pub fn obey_pauses(store: &Path, pod: &impl Pausable) -> ! {
+    // An earlier fence of this pod may have died in a pause.
+    pod.resume();
+    let (request, running) = loop {
+        match (
+            File::open(store.join(REQUEST)),
+            File::open(store.join(RUNNING)),
+        ) {
+            (Ok(request), Ok(running)) => break (request, running),
+            _ => thread::sleep(FENCE_LOOKS_EVERY),
+        }
+    };
+    let (mut served, mut stopped_until) = (None, None);
+    loop {
+        let asked = requested(&request);
+        if asked.is_some() && asked != served {
+            let deadline = Instant::now() + MAX_PAUSE;
+            (served, stopped_until) = (asked, Some(deadline));
+            if pod.stop(deadline) {
+                _ = running.unlock();
+            }
+        }
+        let may_run = asked.is_none() && running.try_lock_shared().is_ok();
+        if stopped_until
+            .take_if(|deadline| may_run || *deadline <= Instant::now())
+            .is_some()
+        {
+            pod.resume();
+        }
+        thread::sleep(FENCE_LOOKS_EVERY);
+    }
+}
+
+fn requested(request: &File) -> Option<Token> {
+    match request.try_lock_shared() {
+        Err(fs::TryLockError::WouldBlock) => {
+            let mut token = Token::default();
+            request.read_exact_at(&mut token, 0).ok().map(|()| token)
+        }
+        Ok(()) | Err(fs::TryLockError::Error(_)) => {
+            _ = request.unlock();
+            None
+        }
+    }
+}
+
+/// Creates the files of the locks, so that a fence holds its lock from the application's start on.
+pub(crate) fn prepare(store: &Path) -> io::Result<()> {
+    open(store, REQUEST)
+        .and_then(|_| open(store, RUNNING))
+        .map(drop)
+}
+
+/// The fences of all users read the file.
+fn open(store: &Path, name: &str) -> io::Result<File> {
+    let mut options = File::options();
+    let file = options
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(store.join(name))?;
+    _ = file.set_permissions(Permissions::from_mode(0o644));
+    Ok(file)
+}
+
+/// A pause that is under way.
+pub(crate) struct Pause {
+    began: Instant,
+}
+
+impl Pause {
+    /// Fails once a fence may have ended the pause.
+    pub(crate) fn check(&self) -> Result<()> {
+        ensure!(
+            self.began.elapsed() < MAX_PAUSE,
+            "it reached its limit of {} s, and the application went on; shorten `data.interval`, or give a large database its own \
+             replication",
+            MAX_PAUSE.as_secs()
+        );
+        Ok(())
+    }
+}
+
+/// The side of the mover. It makes one pause at a time.
+#[derive(Default)]
+pub(crate) struct Pauses {
+    last: Mutex<Option<Rest>>,
+}
+
+/// The time after a pause.
+struct Rest {
+    until: Instant,
+    /// The reason why that pause gave no copy.
+    failure: Option<String>,
+}
+
+impl Pauses {
+    /// Runs `work` while the application is stopped. Fails unless it was stopped all the time.
+    pub(crate) fn during<T>(
+        &self,
+        store: &Path,
+        work: impl FnOnce(&Pause) -> Result<T>,
+    ) -> Result<T> {
+        let mut last = self.last.lock();
+        if let Some(rest) = &*last {
+            let left = rest.until.saturating_duration_since(Instant::now());
+            match &rest.failure {
+                Some(failure) if !left.is_zero() => bail!("{failure}"),
+                Some(_) | None => thread::sleep(left),
+            }
+        }
+        let pause = Pause {
+            began: Instant::now(),
+        };
+        let outcome = stop(store, &pause).and_then(|_locks| {
+            let result = work(&pause)?;
+            pause.check().map(|()| result)
+        });
+        let outcome = outcome.context(FAILED);
+        let has_failed_twice =
+            outcome.is_err() && last.as_ref().is_some_and(|rest| rest.failure.is_some());
+        let factor = if has_failed_twice {
+            REST_FACTOR_WHILE_FAILING
+        } else {
+            REST_FACTOR
+        };
+        *last = Some(Rest {
+            until: Instant::now() + pause.began.elapsed().min(MAX_PAUSE) * factor,
+            failure: outcome.as_ref().err().map(problem::message),
+        });
+        outcome
+    }
+}
+
+/// The application stays stopped until the returned files are closed.
+fn stop(store: &Path, pause: &Pause) -> Result<[File; 2]> {
+    let (running, request) = (open(store, RUNNING)?, open(store, REQUEST)?);
+    let token: Token = random()?;
+    request.write_all_at(&token, 0)?;
+    for file in [&request, &running] {
+        loop {
+            match file.try_lock() {
+                Ok(()) => break,
+                Err(fs::TryLockError::WouldBlock) => {
+                    pause.check().context("a process did not stop")?;
+                }
+                Err(fs::TryLockError::Error(error)) => {
+                    return Err(error).context("a pause needs a store whose file system has locks");
+                }
+            }
+            thread::sleep(MOVER_LOOKS_EVERY);
+        }
+    }
+    Ok([running, request])
+}

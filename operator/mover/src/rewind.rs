@@ -1,0 +1,102 @@
+//! Saves the files that an order replaces, and returns the volumes to an older copy.
+
+use std::{path::Path, time::SystemTime};
+
+use anyhow::{Context, Result, ensure};
+
+use crate::{
+    Paths, apply,
+    identity::Content,
+    older::{Listed, Older, Reason, seconds},
+    scan::Scan,
+    store::{Store, archive},
+    tree, volume,
+};
+
+/// The owner's order to start with an older copy.
+#[derive(Clone, Copy)]
+pub(crate) struct Rewind {
+    pub epoch: u64,
+    pub as_of: u64,
+}
+
+impl Rewind {
+    /// Parses `EPOCH SECONDS`.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (epoch, as_of) = text.split_once(' ')?;
+        Some(Self {
+            epoch: epoch.parse().ok()?,
+            as_of: as_of.parse().ok()?,
+        })
+    }
+}
+
+/// Saves the files in the volumes as an older copy, because the owner's order of `epoch` is about to replace them. It saves them once.
+pub(crate) fn save_volumes(store: &mut Store, volumes: &Path, epoch: u64) -> Result<()> {
+    if store.state().saved == Some(epoch) || !volume::has_files(volumes)? {
+        return Ok(());
+    }
+    let scan = Scan::new(volumes, None);
+    let snapshot = archive(store.repository()?, &scan, None, volumes)
+        .context("cannot save the files that are to be replaced")
+        .with_context(|| store.cause_of_failure())?;
+    let gaps = scan.gaps()?;
+    ensure!(
+        gaps.is_empty(),
+        "cannot save the files that are to be replaced: {gaps}"
+    );
+    let outline = tree::validate(&store.indexed()?, *snapshot.id, volumes, true)?;
+    let listed = Listed {
+        as_of: seconds(SystemTime::now()),
+        files: outline.files,
+        reason: Reason::Replaced,
+    };
+    store.update(|state| {
+        state.saved = Some(epoch);
+        state.older.push(Older {
+            listed,
+            snapshot: *snapshot.id,
+            gaps,
+        });
+    })
+}
+
+/// Whether the volumes were a primary's, which proves to a new store that a rewind is over.
+fn have_served(volumes: &Path) -> Result<bool> {
+    let volumes = volume::list(volumes)?;
+    let mut markers = volumes.iter().filter_map(|volume| volume.marker.as_ref());
+    Ok(markers.any(|marker| marker.content == Content::Ahead))
+}
+
+/// Makes the volumes equal to an older copy, unless this order was carried out. The volumes keep their position.
+pub(crate) fn rewind(paths: &Paths, order: Rewind) -> Result<()> {
+    let mut store = Store::open(&paths.store)?;
+    let state = store.state();
+    if state.rewound == Some(order.epoch)
+        || state.identity.is_none() && have_served(&paths.volumes)?
+    {
+        return Ok(());
+    }
+    let mut copies = state.older.iter();
+    let copy = copies.find(|copy| copy.listed.as_of == order.as_of);
+    let (copy, identity) = copy.zip(state.identity.as_ref()).context(
+        "the store no longer has the copy to rewind to, so the volumes are not served; \
+         start them as they are with `kubectl hanse promote`",
+    )?;
+    let outline = tree::validate(&store.indexed()?, copy.snapshot, &paths.volumes, true)?;
+    store.update(|state| {
+        let current = state.outgoing(outline.files);
+        state.older.extend(current.map(|mut current| {
+            current.listed.reason = Reason::Replaced;
+            current
+        }));
+        (state.good, state.pending, state.arriving) = (None, None, None);
+    })?;
+    apply::restore_fully(&store, &paths.volumes, copy.snapshot, identity, &copy.gaps)?;
+    let identity = identity.with(Content::Ahead);
+    volume::mark_all(&paths.volumes, &identity)?;
+    store.update(|state| {
+        state.identity = Some(identity);
+        state.rewound = Some(order.epoch);
+    })
+}

@@ -1,0 +1,175 @@
+//! Older copies, and the return to one of them.
+
+use std::fs;
+
+use rustic_core::{FileType, Id};
+
+use super::{Site, cause, pair};
+use crate::{
+    Cause,
+    gaps::Gaps,
+    older::{self, Listed, Older, Reason, Retention},
+    problem,
+    rewind::{Rewind, rewind},
+};
+
+fn kept(site: &Site) -> Vec<(Reason, u64)> {
+    let older = site.store().state().older.into_iter();
+    older
+        .map(|copy| (copy.listed.reason, copy.listed.files))
+        .collect()
+}
+
+/// Gives the older copies the times 1, 2 and so on: a test makes them all within one second.
+fn number_copies(site: &Site) {
+    let numbered = site.store().update(|state| {
+        for (copy, second) in state.older.iter_mut().zip(1..) {
+            copy.listed.as_of = second;
+        }
+    });
+    numbered.unwrap();
+}
+
+#[test]
+fn the_schedule_keeps_the_last_copy_of_each_period() {
+    const HOUR: u64 = 3_600;
+    let copy = |as_of| Older {
+        listed: Listed {
+            as_of,
+            files: 1,
+            reason: if as_of == HOUR {
+                Reason::BeforeRemoval
+            } else {
+                Reason::Schedule
+            },
+        },
+        snapshot: Id::default(),
+        gaps: Gaps::default(),
+    };
+    let retention = Retention {
+        last: 2,
+        hourly: 3,
+        daily: 2,
+    };
+    let mut copies = Vec::new();
+    let half_hours = |copies: &[Older]| -> Vec<_> {
+        copies
+            .iter()
+            .map(|copy| copy.listed.as_of * 2 / HOUR)
+            .collect()
+    };
+    for now in (0..=101).map(|half_hour| half_hour * HOUR / 2) {
+        copies.push(copy(now));
+        older::thin_out(&mut copies, retention, now);
+    }
+    assert_eq!(half_hours(&copies), [2, 95, 97, 99, 100, 101]);
+    older::give_way(&mut copies);
+    assert_eq!(half_hours(&copies), [2, 97, 99, 100, 101]);
+    older::thin_out(&mut copies, Retention::default(), 8 * 24 * HOUR);
+    assert_eq!(copies, []);
+}
+
+#[test]
+fn the_copy_before_a_removal_is_kept_and_a_rewind_returns_to_it() {
+    let (primary, source, replica) = pair();
+    for name in ["a", "b", "c"] {
+        primary.write(&format!("photos/{name}"), name);
+    }
+    let mut follower = replica.follow(&source);
+    follower.copy_once().unwrap();
+    let (before, other) = (primary.listing(), Site::new());
+    assert_eq!(kept(&replica), []);
+    fs::remove_dir_all(primary.path("photos")).unwrap();
+    for content in ["second", "third"] {
+        primary.write("file", content);
+        other.follow(&source).copy_once().unwrap();
+        follower.copy_once().unwrap();
+    }
+    assert_eq!(kept(&replica), [(Reason::BeforeRemoval, 4)]);
+    assert_eq!(replica.files(FileType::Snapshot).len(), 2);
+
+    number_copies(&replica);
+    let gone = rewind(&replica.paths, Rewind { epoch: 7, as_of: 2 });
+    assert!(problem::message(&gone.unwrap_err()).contains("no longer has the copy"));
+    assert_eq!(replica.read("file"), "third");
+    let order = Rewind { epoch: 7, as_of: 1 };
+    rewind(&replica.paths, order).unwrap();
+    assert_eq!(replica.listing(), before);
+    assert_eq!(
+        kept(&replica),
+        [(Reason::BeforeRemoval, 4), (Reason::Replaced, 1)]
+    );
+
+    // The order holds once, and another follower takes the result as its next copy.
+    let source = replica.serve();
+    replica.write("file", "fourth");
+    rewind(&replica.paths, order).unwrap();
+    other.follow(&source).copy_once().unwrap();
+    assert_eq!(
+        [other.read("file"), other.read("photos/a")],
+        ["fourth", "a"]
+    );
+}
+
+#[test]
+fn a_setting_that_cannot_be_read_drops_no_copy() {
+    let (_primary, source, replica) = pair();
+    let mut follower = replica.follow(&source);
+    for (keep, count) in [
+        (r#"{"last": 2}"#, 1),
+        ("{", 2),
+        ("{", 3),
+        (r#"{"last": 2}"#, 2),
+    ] {
+        replica.order("keep", keep);
+        follower.copy_once().unwrap();
+        assert_eq!(kept(&replica).len(), count);
+    }
+}
+
+#[test]
+fn a_former_primary_saves_its_own_writes_before_it_follows() {
+    let (former, _, promoted) = pair();
+    former.write("only-here", "unreplicated");
+    let source = promoted.serve();
+    former.order("save", "9");
+    let mut follower = former.follow(&source);
+    assert_eq!(cause(follower.copy_once()), Some(Cause::OtherDataset));
+    former.order("discard", "9");
+    follower.copy_once().unwrap();
+    follower.copy_once().unwrap();
+    assert_eq!(former.listing(), promoted.listing());
+    assert_eq!(kept(&former), [(Reason::Replaced, 2)]);
+
+    number_copies(&former);
+    rewind(
+        &former.paths,
+        Rewind {
+            epoch: 12,
+            as_of: 1,
+        },
+    )
+    .unwrap();
+    assert_eq!(former.read("only-here"), "unreplicated");
+    fs::remove_dir_all(&former.paths.store).unwrap();
+    rewind(
+        &former.paths,
+        Rewind {
+            epoch: 12,
+            as_of: 1,
+        },
+    )
+    .unwrap();
+}
+
+#[test]
+fn a_resync_frees_the_saved_files() {
+    let (_primary, source, replica) = pair();
+    let mut follower = replica.follow(&source);
+    replica.order("save", "9");
+    for (epoch, expected) in [("9", vec![(Reason::Replaced, 1)]), ("10", vec![])] {
+        replica.order("discard", epoch);
+        follower.copy_once().unwrap();
+        assert_eq!(kept(&replica), expected);
+    }
+}
