@@ -52,15 +52,15 @@ pub use policy::{
 };
 pub use question::{Loss, Question};
 pub use workload::{
-    Adopt, Conflicts, CopyState, CopyStatus, DataDriver, DataRules, DataStatus, Division,
-    Exclusion, FailbackRules, FailoverRules, FailureDomain, FederatedWorkload,
-    FederatedWorkloadSpec, FederatedWorkloadStatus, FencedBy, Fencing, HealthRule, HttpGate,
-    ImagePreference, LabelExpression, LabelOperator, MemberSelector, NEVER, OnDisconnect,
-    OnFailure, OnImmutable, OverriddenManifests, Override, PatchOperation, PatchOperator,
-    Placement, PlacementMode, PlacementState, PlacementStatus, Preference, PricePreference,
-    PrometheusGate, Rebalance, Reference, ReferenceKind, ReplicasAt, Requirements, RevisionStatus,
-    Rollout, RolloutGates, RolloutHost, RolloutHostState, RolloutPhase, RolloutStage,
-    RolloutStatus, ScaledObject, Spread, StandbyStatus, SurgeWhen, Survives, Toleration,
-    TrafficPolicy, TrafficProbe, TrafficRoute, TrafficStatus, TrafficTarget, UpdateRules,
-    VolumePolicy, Volumes, Weight,
+    Adopt, Conflicts, CopyState, CopyStatus, DataCommit, DataConsistency, DataDriver, DataKeep,
+    DataRejoin, DataRules, DataStatus, Division, Exclusion, FailbackRules, FailoverRules,
+    FailureDomain, FederatedWorkload, FederatedWorkloadSpec, FederatedWorkloadStatus, FencedBy,
+    Fencing, HealthRule, HttpGate, ImagePreference, LabelExpression, LabelOperator, MemberSelector,
+    NEVER, OlderCopy, OnDisconnect, OnFailure, OnImmutable, OverriddenManifests, Override,
+    PatchOperation, PatchOperator, Placement, PlacementMode, PlacementState, PlacementStatus,
+    Preference, PricePreference, PrometheusGate, Rebalance, Reference, ReferenceKind, ReplicasAt,
+    Requirements, RevisionStatus, Rollout, RolloutGates, RolloutHost, RolloutHostState,
+    RolloutPhase, RolloutStage, RolloutStatus, ScaledObject, Spread, StandbyStatus, SurgeWhen,
+    Survives, Toleration, TrafficPolicy, TrafficProbe, TrafficRoute, TrafficStatus, TrafficTarget,
+    UpdateRules, VolumePolicy, Volumes, Weight,
 };

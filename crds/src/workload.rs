@@ -17,7 +17,10 @@ mod status;
 mod traffic;
 
 pub use bundle::{Bundle, Companion, WorkloadRef};
-pub use data::{CopyState, CopyStatus, DataDriver, DataRules, DataStatus};
+pub use data::{
+    CopyState, CopyStatus, DataCommit, DataConsistency, DataDriver, DataKeep, DataRejoin,
+    DataRules, DataStatus, OlderCopy,
+};
 pub use failover::{FailbackRules, FailoverRules, FencedBy, NEVER, OnDisconnect, SurgeWhen};
 pub use overrides::{OverriddenManifests, Override, PatchOperation, PatchOperator};
 pub use placement::{

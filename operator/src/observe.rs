@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`workloads`] | keeps this owner's `FederatedWorkload`s and the ledger equal: `PutWorkload`, `RemoveWorkload`, `ShareKey` |
 //! | [`member`] | publishes this member's description, grants, kinds and capacity |
+//! | [`rejoins`] | has diverged copies of data follow again: `DecideData` |
 //! | [`requests`] | carries out votes, revocations, invitations and other requests, and answers the CLI's questions |
 //!
 //! Each module compares the API server's objects with the ledger and proposes the difference; none keeps events.
@@ -44,6 +45,7 @@ pub(crate) mod fixture;
 mod level;
 pub(crate) mod member;
 mod problems;
+mod rejoins;
 mod requests;
 mod workloads;
 
@@ -133,6 +135,7 @@ pub async fn run(
             uplink,
             &local.workloads
         ))),
+        stop.run_until_cancelled(Box::pin(rejoins::run(uplink))),
         definitions.keep(&cluster.client, stop),
         Box::pin(workloads::run(
             cluster,

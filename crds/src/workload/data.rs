@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::schema::{self, DNS_LABEL, DURATION, MAX_SAFE_INTEGER};
 
 /// Replication of the primary's data to the standbys.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DataRules {
     /// `Volumes` copies the files of all claims at an interval. `CloudNativePG` streams the log of the one `Cluster` in `manifests`.
@@ -33,12 +33,76 @@ pub struct DataRules {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::epoch_by_member")]
     pub resync: BTreeMap<String, i64>,
+    /// For driver `CloudNativePG`. `Local` (default): the primary acknowledges a commit alone. `Quorum`: a commit waits for one follower, so
+    /// the loss of one member costs no acknowledged write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<DataCommit>,
+    /// `Automatic`: a diverged copy follows again by itself, and a mover first saves its files as an older copy. `Manual`: it waits for
+    /// `kubectl hanse resync`. Defaults to `Automatic` with `commit: Quorum`, and else to `Manual`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejoin: Option<DataRejoin>,
+    /// For driver `Volumes`. `Live` (default): files are read while the application writes, so a database's copy may not open. `Paused`: the
+    /// fence sidecar stops the processes for a moment, and the copy has the files of that moment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consistency: Option<DataConsistency>,
+    /// For driver `Volumes`: the older copies that each follower keeps for `kubectl hanse rewind`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep: Option<DataKeep>,
+}
+
+/// When a database acknowledges a commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub enum DataCommit {
+    /// Once the primary has stored it.
+    Local,
+    /// Once a follower has stored it too.
+    Quorum,
+}
+
+/// How a diverged copy follows again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub enum DataRejoin {
+    /// By `kubectl hanse resync`.
+    Manual,
+    /// By itself.
+    Automatic,
+}
+
+/// How volumes are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub enum DataConsistency {
+    /// While the application writes.
+    Live,
+    /// While the application's processes are stopped.
+    Paused,
+}
+
+/// The numbers of older copies to keep.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[non_exhaustive]
+pub struct DataKeep {
+    /// The number of copies just before the current copy; at most 16.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 16))]
+    pub last: Option<i32>,
+    /// The number of hours whose last copy is kept; at most 48.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 48))]
+    pub hourly: Option<i32>,
+    /// The number of days, in UTC, whose last copy is kept; at most 31.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 31))]
+    pub daily: Option<i32>,
 }
 
 /// A mechanism that copies data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DataDriver {
     /// Hanse copies the files of all claims.
+    #[default]
     Volumes,
     /// The operator of that name replicates a database.
     CloudNativePG,
@@ -54,7 +118,7 @@ pub struct DataStatus {
     /// The epoch at which that member became the primary, or at which its lease last ended or began, whichever is later.
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub epoch: i64,
-    /// `Transactional`: a copy is the database at one moment. `Live`: files are read one by one while the application writes, except in
+    /// `Transactional`: a copy is the database at one moment. `Paused`: a copy is the files at one moment. `Live`: files are read one by one while the application writes, except in
     /// the last copy of a planned move.
     #[schemars(length(max = 32))]
     pub consistency: String,
@@ -66,7 +130,7 @@ pub struct DataStatus {
 }
 
 /// The copy in one member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CopyStatus {
     /// Name of the member that holds the copy.
@@ -89,12 +153,46 @@ pub struct CopyStatus {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 1024))]
     pub message: String,
+    /// The older copies in this follower, the oldest first; at most 101.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 101))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub older: Vec<OlderCopy>,
+}
+
+/// An older copy, to which `kubectl hanse rewind` can return.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct OlderCopy {
+    /// The time at which the copy began, or at which its files were replaced.
+    pub as_of: Time,
+    /// The number of its files.
+    #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
+    pub files: i64,
+    /// `Schedule`: `data.keep` asks for it. `BeforeRemoval`: the next copy had less than half of its files. `Replaced`: a rejoin or a rewind
+    /// has replaced its files.
+    #[schemars(length(max = 32))]
+    pub reason: String,
+}
+
+impl OlderCopy {
+    /// A copy with these fields.
+    #[must_use]
+    pub fn new(as_of: Time, files: i64, reason: String) -> Self {
+        Self {
+            as_of,
+            files,
+            reason,
+        }
+    }
 }
 
 /// The state of a copy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum CopyState {
     /// The first copy is not complete.
+    #[default]
     Pending,
     /// Its lag is within `maxLoss`.
     Current,

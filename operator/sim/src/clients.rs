@@ -135,10 +135,11 @@ fn manifest(name: &str, random: &Seeded) -> Value {
 pub async fn run_kubectl(member: &SimulatedMember) {
     let kubectl = Kubectl::new(member);
     let has_data = member.scene.with(|seen| seen.volumes.is_some());
+    let has_databases = member.scene.with(|seen| seen.databases.is_some());
     let policies: Api<HostingPolicy> = Api::all(kubectl.client.clone());
     insist(async || {
         match policies
-            .create(&PostParams::default(), &anyone(has_data))
+            .create(&PostParams::default(), &anyone(has_data, has_databases))
             .await
         {
             Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => Ok(()),
@@ -335,14 +336,17 @@ pub(crate) async fn insist(request: impl AsyncFn() -> kube::Result<()>) {
 }
 
 /// Lets everyone run Deployments, with volumes that are copied.
-fn anyone(has_data: bool) -> HostingPolicy {
-    let kinds = [
+fn anyone(has_data: bool, has_databases: bool) -> HostingPolicy {
+    let mut kinds = vec![
         ("apps", "Deployment"),
         ("", "PersistentVolumeClaim"),
         ("", "Secret"),
         ("", "Service"),
     ];
-    let kinds = kinds.map(|(group, kind)| GrantedKind {
+    if has_databases {
+        kinds.extend([("", "ConfigMap"), (crate::databases::GROUP, "Cluster")]);
+    }
+    let kinds = kinds.into_iter().map(|(group, kind)| GrantedKind {
         group: group.to_owned(),
         kind: kind.to_owned(),
     });
@@ -350,7 +354,7 @@ fn anyone(has_data: bool) -> HostingPolicy {
         name: "anyone".to_owned(),
         owner: "*".to_owned(),
         namespaces: ["*".to_owned()].into(),
-        kinds: kinds.into(),
+        kinds: kinds.collect(),
         gateway: has_data,
         namespace: None,
         pod_security: PodSecurity::Privileged,

@@ -17,6 +17,7 @@ use tokio::time::sleep;
 use crate::{
     api::store::Store,
     cluster::author,
+    databases,
     member::SimulatedMember,
     seeded::Seeded,
     volumes::{GATEWAY, NAME, OPERATORS, Volumes, id, start_pod},
@@ -67,6 +68,9 @@ pub async fn run(member: &SimulatedMember) {
         return;
     }
     let api: Api<FederatedWorkload> = Api::namespaced(member.api.client(), "shop");
+    if member.scene.with(|seen| seen.databases.is_some()) {
+        return keep_database(member, &api).await;
+    }
     let key = key_of(member);
     let as_person = PatchParams {
         field_manager: Some("kubectl-edit".to_owned()),
@@ -103,6 +107,28 @@ pub async fn run(member: &SimulatedMember) {
             }
             let patch = Patch::Merge(as_patch(&request, random));
             let _ = api.patch(NAME, &as_person, &patch).await;
+        }
+        sleep(Duration::from_secs(2)).await;
+    }
+}
+
+/// Creates the owner's database, and asks for handovers until the simulation is calm. Never ends.
+async fn keep_database(member: &SimulatedMember, api: &Api<FederatedWorkload>) {
+    let random = &member.orders;
+    loop {
+        let found = api.get_opt(NAME).await;
+        if matches!(found, Ok(None)) {
+            let _ = api
+                .create(&PostParams::default(), &databases::workload())
+                .await;
+        }
+        let data = found.ok().flatten().and_then(|object| object.status?.data);
+        let data =
+            data.filter(|data| !data.copies.is_empty() && !member.scene.with(|seen| seen.calm));
+        if let Some(data) = data.filter(|_| random.chance(5)) {
+            let request = json!({"handOver": {"epoch": data.epoch, "member": random.pick(&data.copies).member}});
+            let patch = Patch::Merge(as_patch(&request, random));
+            let _ = api.patch(NAME, &PatchParams::default(), &patch).await;
         }
         sleep(Duration::from_secs(2)).await;
     }

@@ -14,7 +14,7 @@
 //! - [`member`], [`clients`], [`adversary`]: what runs on it. [`cluster`]: what acts on an API server beside an operator.
 //! - [`hostile`]: an owner that lies as a member, as a voter and as the leader.
 //! - [`rollout`]: a staged rollout, a leader's lies about it, and the check of each host's revision.
-//! - [`data`]: workloads with volumes, and the checks of their writes.
+//! - [`data`]: workloads with volumes, and the checks of their writes. [`databases`]: the same for synchronous databases.
 //! - [`scene`], [`history`], [`oracle`], [`rest`], [`keys`]: what is seen from outside, and whether it may be.
 
 pub mod adversary;
@@ -22,6 +22,7 @@ pub mod api;
 pub mod clients;
 pub mod cluster;
 pub mod data;
+pub mod databases;
 pub mod disk;
 pub mod faults;
 pub mod history;

@@ -54,6 +54,9 @@ struct Arguments {
     /// The leader lies about the revisions of a staged rollout.
     #[arg(long, conflicts_with_all = ["hostile", "data", "gray"])]
     rollout: bool,
+    /// Workloads are databases whose commits wait for a follower.
+    #[arg(long, conflicts_with_all = ["hostile", "data", "gray", "rollout"])]
+    quorum: bool,
     /// Ends with the first that fails.
     #[arg(long)]
     first: bool,
@@ -79,6 +82,7 @@ fn mutation(text: &str) -> Result<Mutation, String> {
         &Mutation::OF_HOSTING,
         &Mutation::OF_SLOWNESS,
         &Mutation::OF_ROLLOUTS,
+        &Mutation::OF_QUORUMS,
     ]
     .concat();
     let known: Vec<_> = all.iter().map(|known| format!("{known:?}")).collect();
@@ -115,6 +119,8 @@ fn main() -> ExitCode {
                         simulation::run_gray
                     } else if arguments.rollout {
                         simulation::run_rollout
+                    } else if arguments.quorum {
+                        simulation::run_with_quorum
                     } else {
                         simulation::run
                     };

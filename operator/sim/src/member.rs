@@ -235,6 +235,9 @@ impl SimulatedMember {
             kubernetes: Some(self.api.client_of(&self.machine)),
             pods: PodAccess::Simulated(Arc::new(move |url| {
                 scene.with(|seen| {
+                    if let Some(databases) = &seen.databases {
+                        return databases.answer(&member, url, wall_clock().now_ms());
+                    }
                     seen.volumes
                         .as_mut()?
                         .answer(&member, url, wall_clock().now_ms())

@@ -10,7 +10,7 @@ use hanse_core::{
     state::{Lease, State},
 };
 
-use crate::{faults::Machines, scene::Scene};
+use crate::{databases::Databases, faults::Machines, scene::Scene};
 
 /// What is missing until all `members` are in and as many vote as may.
 #[must_use]
@@ -24,6 +24,13 @@ pub fn not_grown(scene: &Scene, members: &[Machines]) -> Option<String> {
     let known = (newest.members.len(), newest.voters.len());
     (known != (members.len(), voters))
         .then(|| format!("the ledger has {} members and {} voters", known.0, known.1))
+}
+
+/// The reason why the faults of a simulation with databases cannot begin: no write was acknowledged.
+#[must_use]
+pub fn not_synchronous(scene: &Scene, _: &[Machines]) -> Option<String> {
+    let has_writes = scene.with(|seen| seen.databases.as_ref().is_some_and(Databases::has_writes));
+    (!has_writes).then(|| "no database has acknowledged a write".to_owned())
 }
 
 /// What is missing until every member has what the ledger has, and the ledger has nothing left to do.

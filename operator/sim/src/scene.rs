@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::{sync::watch, time::sleep};
 
 pub use crate::world::{LOOK_EVERY, elapsed, set_elapsed};
-use crate::{cluster::Cluster, history::History, volumes::Volumes};
+use crate::{cluster::Cluster, databases::Databases, history::History, volumes::Volumes};
 
 /// The handles of one running operator.
 pub struct Running {
@@ -62,6 +62,8 @@ pub struct Seen {
     pub rollout: Option<RolloutLies>,
     /// The volumes of a simulation with data.
     pub volumes: Option<Volumes>,
+    /// The databases of a simulation with data, whose owners then have no volumes.
+    pub databases: Option<Databases>,
     /// Whether it is a simulation of a gray failure.
     pub is_gray: bool,
     /// The member whose operators are, or were, too slow to stop a `Single` in time. Only a fence in its pods would stop it.

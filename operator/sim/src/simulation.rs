@@ -19,6 +19,7 @@ use turmoil::Sim;
 use crate::{
     cluster::Cluster,
     data,
+    databases::{self, Databases},
     faults::{self, Machines},
     keys,
     member::{SimulatedMember, members, wall_clock},
@@ -101,6 +102,16 @@ pub fn run(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
 pub fn run_with_data(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
     let scene = Scene::default();
     scene.with(|seen| seen.volumes = Some(Volumes::default()));
+    simulate(seed, mutation, scene)
+}
+
+/// [`run_with_data`] with databases that have `data.commit: Quorum`.
+pub fn run_with_quorum(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
+    let scene = Scene::default();
+    scene.with(|seen| {
+        seen.volumes = Some(Volumes::default());
+        seen.databases = Some(Databases::new(seed));
+    });
     simulate(seed, mutation, scene)
 }
 
@@ -200,6 +211,9 @@ impl Simulation<'_> {
             if scene.with(|seen| seen.volumes.is_some()) {
                 member.api.with(data::install_gateway);
             }
+            if scene.with(|seen| seen.databases.is_some()) {
+                member.api.with(databases::install);
+            }
             if scene.with(|seen| seen.rollout.is_some()) {
                 member.api.with(rollout::serve_owners_of_pods);
             }
@@ -274,6 +288,9 @@ impl Simulation<'_> {
     /// No member leaves for good: only its owner could accept the loss of its data.
     fn keep_data(&mut self) -> Result<(), String> {
         self.until(GROWS_WITHIN, "grown", rest::not_grown)?;
+        if self.scene.with(|seen| seen.databases.is_some()) {
+            self.until(GROWS_WITHIN, "synchronous", rest::not_synchronous)?;
+        }
         let from = self.sim.elapsed();
         self.endure(faults::plan(
             &self.faults,
@@ -363,6 +380,9 @@ impl Simulation<'_> {
                     cluster.fail_probes(volumes.unready_in(member));
                 }
             }
+            if let Some(databases) = &mut seen.databases {
+                databases.step(&seen.clusters, wall_clock().now_ms())?;
+            }
             if seen.siege.is_some() {
                 return Ok(());
             }
@@ -401,9 +421,10 @@ impl Simulation<'_> {
             asked,
             accepted,
             faults: self.happened,
-            promotions: self
-                .scene
-                .with(|seen| seen.volumes.as_ref().map_or(0, Volumes::moves)),
+            promotions: self.scene.with(|seen| {
+                seen.volumes.as_ref().map_or(0, Volumes::moves)
+                    + seen.databases.as_ref().map_or(0, Databases::promotions)
+            }),
             lies: self.lies_told(),
             trace: trace.as_slice().get_u64(),
         }

@@ -35,6 +35,9 @@ pub(crate) const NAME: &str = "single-data";
 /// The name of each member's gateway. Its routes are real, and [`Volumes`] follows them.
 pub const GATEWAY: &str = "gateway";
 
+/// The label of the pods that belong to no Deployment.
+pub(crate) const DATABASE_LABEL: &str = "cnpg.io/cluster";
+
 pub(crate) const OPERATORS: &str = "hanse-system";
 
 pub(crate) fn id(store: &Store, kind: &str, namespace: &str, name: &str) -> Id {
@@ -46,7 +49,7 @@ pub(crate) fn id(store: &Store, kind: &str, namespace: &str, name: &str) -> Id {
 }
 
 /// The address of the mover of `workload` in each cluster.
-fn mover_address(workload: &WorkloadKey) -> String {
+pub(crate) fn mover_address(workload: &WorkloadKey) -> String {
     let owner = Tenant::of(workload).owner;
     let number = OWNERS.iter().position(|it| *it == owner.as_str());
     format!("10.0.0.{}", number.unwrap_or_default() + 1)
@@ -307,6 +310,7 @@ impl Volumes {
         self.unready.insert(member.to_owned(), unready);
         let all: Vec<_> = store
             .list(store.kind("", "Pod"), "")
+            .filter(|(_, pod)| pod["metadata"]["labels"][DATABASE_LABEL].is_null())
             .map(|(id, _)| id.clone())
             .collect();
         for ended in all.iter().filter(|it| !pods.contains(it)) {
@@ -454,7 +458,7 @@ fn set_readiness(store: &mut Store, pod: &Id, is_ready: bool) {
 
 /// Does the garbage collector's part of a deletion in the foreground.
 fn finish_deletions(store: &mut Store) {
-    for kind in ["PersistentVolumeClaim", "Secret", "Service"] {
+    for kind in ["ConfigMap", "PersistentVolumeClaim", "Secret", "Service"] {
         let all = store.list(store.kind("", kind), "");
         let deleted = all.filter(|(_, it)| it["metadata"]["deletionTimestamp"].is_string());
         for id in deleted.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
@@ -471,7 +475,7 @@ fn workload_of(object: &Value) -> Option<WorkloadKey> {
 }
 
 /// The member to which this cluster's gateway leads `service`.
-fn route(store: &Store, namespace: &str, service: &str) -> Option<String> {
+pub(crate) fn route(store: &Store, namespace: &str, service: &str) -> Option<String> {
     let config_map = id(
         store,
         "ConfigMap",

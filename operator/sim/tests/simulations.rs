@@ -94,6 +94,7 @@ const fn violations(guard: Mutation) -> &'static [&'static str] {
         Mutation::CheckVersion => &["an older version"],
         Mutation::CheckRetired => &["runs a forged workload"],
         Mutation::CheckRevision => &["without an assignment"],
+        Mutation::CheckSeal => &["lacks the acknowledged write"],
         Mutation::ReplaceSlowLeader => &["is healthy and has lost its lease"],
         Mutation::ExcuseRelayed => &["is healthy and is suspected"],
     }
@@ -167,6 +168,22 @@ fn data_has_one_primary_in_each_epoch_and_loses_only_reported_writes() {
 fn data_is_kept_in_five_hundred_seeds() {
     let (passed, said) = simulate(&["--data", "--seeds", "2..500"]);
     assert!(passed, "{said}");
+}
+
+#[test]
+fn each_acknowledged_commit_is_in_every_later_primary() {
+    let (passed, said) = simulate(&["--quorum", "--seeds", "0..2"]);
+    assert!(passed && said.contains(" promotions; "), "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run simulations` runs it"]
+fn commits_are_kept_in_fifty_seeds_and_only_with_the_seal() {
+    let (passed, said) = simulate(&["--quorum", "--seeds", "2..50"]);
+    assert!(passed, "{said}");
+    for guard in Mutation::OF_QUORUMS {
+        assert_is_needed(guard, &["--quorum"], 0..50);
+    }
 }
 
 #[test]

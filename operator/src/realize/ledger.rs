@@ -86,7 +86,7 @@ impl Ledger<'_> {
         }
     }
 
-    /// Proposes the end of tasks, or a verdict. Returns whether the ledger answered.
+    /// Proposes the end of tasks, a verdict or an attestation. Returns whether the ledger answered.
     pub(super) async fn confirm(self, command: Command) -> bool {
         let is_attached = self.uplink.standing().borrow().attached;
         is_attached

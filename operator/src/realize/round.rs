@@ -137,7 +137,8 @@ impl Rounds<'_> {
         self.bundles.wake_main(key);
         let may_get_stuck = Box::pin(self.restarts.replace_stuck(key, &ordered)).await;
 
-        for command in tasks::newly_ended(self.live, key, placement, &tasks) {
+        let ended = tasks::newly_ended(self.live, key, placement, &tasks);
+        for command in ended.into_iter().chain(self.workloads.attestation(key)) {
             if !self.ledger.confirm(command).await {
                 return Next::Retry;
             }

@@ -1,10 +1,14 @@
 //! `status.data` and the condition `Protected`. Pure.
 
 use hanse_core::{
-    id::MemberName,
+    id::{MemberName, WorkloadKey},
     slice::{HostStanding, OwnedWorkload, Slice, Unprotected},
+    workload::{Consistency, DataDriver, DataRules},
 };
-use hanse_crds::{CopyState, CopyStatus, DataStatus, Exclusion, condition::PROTECTED};
+use hanse_crds::{
+    CopyState, CopyStatus, DataStatus, Exclusion, OlderCopy,
+    condition::{PROTECTED, READY},
+};
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
 use super::{conditions::Finding, number::count};
@@ -15,6 +19,9 @@ const MAX_COPIES: usize = 32;
 /// The excluded members in one message; more are in `status.excluded`.
 const NAMED_EXCLUSIONS: usize = 3;
 
+const COMMITS_WAIT: &str = "commits wait, because no follower of the synchronous set is connected: see `status.data.copies`, or set \
+    `data.commit: Local` to go on without a follower";
+
 /// `None` without `spec.data`, and before the first placement.
 pub(super) fn status(slice: &Slice, owned: &OwnedWorkload, now: &Time) -> Option<DataStatus> {
     let lineage = owned.lineage.as_ref()?;
@@ -23,16 +30,21 @@ pub(super) fn status(slice: &Slice, owned: &OwnedWorkload, now: &Time) -> Option
         .hosts
         .iter()
         .filter(|(name, host)| host.standby && **name != lineage.source)
-        .map(|(name, host)| copy(name, host, owned.has_diverged(name), now));
+        .map(|(name, host)| copy(owned, name, host, now));
     Some(DataStatus {
         primary: lineage.source.to_string(),
         epoch: count(lineage.epoch_under(lease.epoch()).0),
-        consistency: owned.spec.driver()?.consistency.to_owned(),
+        consistency: match owned.spec.data.as_ref()?.consistency {
+            Consistency::Paused => "Paused",
+            _ => owned.spec.driver()?.consistency,
+        }
+        .to_owned(),
         copies: copies.take(MAX_COPIES).collect(),
     })
 }
 
-fn copy(name: &MemberName, host: &HostStanding, is_diverged: bool, now: &Time) -> CopyStatus {
+fn copy(owned: &OwnedWorkload, name: &MemberName, host: &HostStanding, now: &Time) -> CopyStatus {
+    let is_diverged = owned.has_diverged(name);
     let report = host.copy().cloned().unwrap_or_default();
     let as_of = report
         .as_of_ms
@@ -44,12 +56,22 @@ fn copy(name: &MemberName, host: &HostStanding, is_diverged: bool, now: &Time) -
         Some(_) if report.is_current => CopyState::Current,
         Some(_) => CopyState::Behind,
     };
-    let message = if is_diverged {
+    let older = report.older.iter().filter_map(|older| {
+        let as_of = Timestamp::from_second(count(older.as_of)).ok()?;
+        Some(OlderCopy::new(
+            Time(as_of),
+            count(older.files),
+            format!("{:?}", older.reason),
+        ))
+    });
+    let message = if owned.rejoins(name) {
+        "it cannot continue, and follows again by itself once its member is up and the primary is ready".to_owned()
+    } else if is_diverged {
         format!(
             "it may have writes that the primary lacks; `kubectl hanse resync WORKLOAD {name}` deletes them, and `kubectl hanse promote WORKLOAD {name}` starts them"
         )
     } else {
-        report.problem.unwrap_or_default()
+        report.problem.clone().unwrap_or_default()
     };
     CopyStatus {
         member: name.to_string(),
@@ -58,6 +80,7 @@ fn copy(name: &MemberName, host: &HostStanding, is_diverged: bool, now: &Time) -
         lag_seconds: as_of.map(|it| (now.0.as_second() - it.as_second()).max(0)),
         as_of: as_of.map(Time),
         message,
+        older: older.collect(),
     }
 }
 
@@ -70,14 +93,7 @@ pub(super) fn protection(owned: &OwnedWorkload, excluded: &[Exclusion]) -> Optio
     };
     let most = rules.max_loss().as_secs();
     let (reason, message) = match owned.protection() {
-        Ok(members) => {
-            let members: Vec<_> = members.iter().map(|it| it.as_str()).collect();
-            let message = format!(
-                "a copy is at most {most} s behind in {}",
-                members.join(", ")
-            );
-            return Some(Finding::new(PROTECTED, true, "CopyCurrent", message));
-        }
+        Ok(members) => return Some(with_current_copies(owned, rules, &members)),
         Err(Unprotected::NoFollower) => ("NoFollower", why_no_follower(owned, excluded)),
         Err(Unprotected::Failing(member, cause)) => ("CopyFailing", format!("{member}: {cause}")),
         Err(Unprotected::FirstCopy(member)) => {
@@ -94,6 +110,63 @@ pub(super) fn protection(owned: &OwnedWorkload, excluded: &[Exclusion]) -> Optio
         ),
     };
     Some(Finding::new(PROTECTED, false, reason, message))
+}
+
+fn with_current_copies(
+    owned: &OwnedWorkload,
+    rules: &DataRules,
+    members: &[&MemberName],
+) -> Finding {
+    if commits_wait(owned) {
+        return Finding::new(PROTECTED, false, "CommitsWait", COMMITS_WAIT);
+    }
+    if let Some(member) = owned.sole_witness() {
+        let message = format!(
+            "the synchronous set has changed: until a follower has caught up, a failover needs {member}"
+        );
+        return Finding::new(PROTECTED, false, "QuorumPending", message);
+    }
+    let members: Vec<_> = members.iter().map(|name| name.as_str()).collect();
+    let (members, most) = (members.join(", "), rules.max_loss().as_secs());
+    let message = if rules.has_quorum() {
+        format!(
+            "each acknowledged commit is in a follower; commits wait while no follower is connected, and these are current: {members}"
+        )
+    } else if rules.driver == DataDriver::Volumes && rules.consistency == Consistency::Live {
+        format!(
+            "a copy is at most {most} s behind in {members}; it is Live, so the copy of a database may not open: set `data.consistency: Paused`"
+        )
+    } else {
+        format!("a copy is at most {most} s behind in {members}")
+    };
+    Finding::new(PROTECTED, true, "CopyCurrent", message)
+}
+
+fn commits_wait(owned: &OwnedWorkload) -> bool {
+    owned.source_copy().is_some_and(|copy| copy.commits_wait)
+}
+
+/// The condition `Ready` of a workload whose pods are ready and cannot write.
+pub(super) fn unwritable(
+    slice: &Slice,
+    key: &WorkloadKey,
+    owned: &OwnedWorkload,
+) -> Option<Finding> {
+    if commits_wait(owned) {
+        return Some(Finding::new(READY, false, "CommitsWait", COMMITS_WAIT));
+    }
+    let names = owned.spec.local_names();
+    if names.is_empty() {
+        return None;
+    }
+    let mut databases = slice.workloads.iter().filter(|(other, database)| {
+        other.namespace == key.namespace && *other != key && database.lineage.is_some()
+    });
+    let misuse = databases.find_map(|(other, database)| {
+        let mut names = names.iter();
+        names.find_map(|name| owned.spec.misuse_of(name, other, &database.spec))
+    });
+    Some(Finding::new(READY, false, "LocalDatabaseName", misuse?))
 }
 
 fn why_no_follower(owned: &OwnedWorkload, excluded: &[Exclusion]) -> String {

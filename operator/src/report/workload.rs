@@ -4,7 +4,7 @@ use std::{borrow::Cow, time::Duration};
 
 use hanse_core::{
     domain::FailureDomain,
-    id::MemberName,
+    id::{MemberName, WorkloadKey},
     jurisdiction::objection,
     schedule::Exclusions,
     slice::{HostStanding, HostState, OwnedWorkload, PlacementPhase, PlacementReport, Slice},
@@ -36,6 +36,7 @@ const MAX_EXCLUSION_MESSAGE: usize = 512;
 /// The inputs of the status.
 pub(super) struct Question<'a> {
     pub(super) slice: &'a Slice,
+    pub(super) key: &'a WorkloadKey,
     /// The workload in the ledger; `None` until the ledger has it.
     pub(super) owned: Option<&'a OwnedWorkload>,
     /// Why the object, as it is written, is not what the ledger has.
@@ -116,7 +117,7 @@ pub(super) fn status(
     }
     let findings = match &owned {
         _ if !question.quorate => question.unanswered(),
-        Some(owned) => findings(&status, question.slice, owned),
+        Some(owned) => findings(&status, question, owned),
         None => conditions::unknown("Replicating", "the workload is not in the ledger yet"),
     };
     if question
@@ -326,9 +327,10 @@ fn cut(message: &str, characters: usize) -> String {
 
 fn findings(
     status: &FederatedWorkloadStatus,
-    slice: &Slice,
+    question: &Question<'_>,
     owned: &OwnedWorkload,
 ) -> Vec<Finding> {
+    let slice = question.slice;
     if owned.removed {
         return conditions::while_removed(&status.placements);
     }
@@ -347,6 +349,13 @@ fn findings(
         ready: status.ready,
     });
     findings.extend(data::protection(owned, &status.excluded));
+    if let Some(unwritable) = data::unwritable(slice, question.key, owned)
+        && let Some(ready) = findings
+            .iter_mut()
+            .find(|found| found.kind == unwritable.kind)
+    {
+        *ready = unwritable;
+    }
     if let Some(rollout) = &status.rollout {
         rollout::overrule(&mut findings, owned, rollout);
     }

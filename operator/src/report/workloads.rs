@@ -137,6 +137,7 @@ impl Workloads<'_> {
         let problem = self.problems.workloads.of(&key);
         let question = workload::Question {
             slice: &slice,
+            key: &key,
             owned: slice.workload(&key),
             problem: problem.as_ref(),
             generation: object.metadata.generation,

@@ -456,6 +456,7 @@ fn expected(
         report.endpoints.take_if(|it| !it.is_bounded());
         if let Some(copy) = &mut report.copy {
             copy.problem = copy.problem.as_deref().map(bounded);
+            copy.older.truncate(hanse_core::data::MAX_OLDER_COPIES);
         }
         report.scaled_by = report.scaled_by.as_deref().map(bounded);
         (workload, report)

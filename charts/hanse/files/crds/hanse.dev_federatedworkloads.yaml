@@ -141,6 +141,18 @@ spec:
                     maximum: 9007199254740991
                     minimum: 0
                     type: integer
+                  commit:
+                    description: When a database acknowledges a commit.
+                    enum:
+                    - Local
+                    - Quorum
+                    type: string
+                  consistency:
+                    description: How volumes are read.
+                    enum:
+                    - Live
+                    - Paused
+                    type: string
                   driver:
                     description: '`Volumes` copies the files of all claims at an interval. `CloudNativePG` streams the log of the one `Cluster` in `manifests`.'
                     enum:
@@ -152,10 +164,38 @@ spec:
                     maxLength: 6
                     pattern: ^[0-9]{1,5}[smh]$
                     type: string
+                  keep:
+                    description: 'For driver `Volumes`: the older copies that each follower keeps for `kubectl hanse rewind`.'
+                    properties:
+                      daily:
+                        description: The number of days, in UTC, whose last copy is kept; at most 31.
+                        format: int32
+                        maximum: 31
+                        minimum: 0
+                        type: integer
+                      hourly:
+                        description: The number of hours whose last copy is kept; at most 48.
+                        format: int32
+                        maximum: 48
+                        minimum: 0
+                        type: integer
+                      last:
+                        description: The number of copies just before the current copy; at most 16.
+                        format: int32
+                        maximum: 16
+                        minimum: 0
+                        type: integer
+                    type: object
                   maxLoss:
                     description: Maximum lag at which a copy automatically replaces a lost primary; at least `interval` plus `10s`. Defaults to `30s` plus three intervals. An older copy waits for `kubectl hanse accept-loss`.
                     maxLength: 6
                     pattern: ^[0-9]{1,5}[smh]$
+                    type: string
+                  rejoin:
+                    description: How a diverged copy follows again.
+                    enum:
+                    - Manual
+                    - Automatic
                     type: string
                   resync:
                     additionalProperties:
@@ -1239,7 +1279,7 @@ spec:
                 description: State of the primary and its data copies. Set only with `spec.data`.
                 properties:
                   consistency:
-                    description: '`Transactional`: a copy is the database at one moment. `Live`: files are read one by one while the application writes, except in the last copy of a planned move.'
+                    description: '`Transactional`: a copy is the database at one moment. `Paused`: a copy is the files at one moment. `Live`: files are read one by one while the application writes, except in the last copy of a planned move.'
                     maxLength: 32
                     type: string
                   copies:
@@ -1273,6 +1313,33 @@ spec:
                           description: The replication error, or the next step for the user. At most 1024 characters.
                           maxLength: 1024
                           type: string
+                        older:
+                          description: The older copies in this follower, the oldest first; at most 101.
+                          items:
+                            description: An older copy, to which `kubectl hanse rewind` can return.
+                            properties:
+                              asOf:
+                                description: The time at which the copy began, or at which its files were replaced.
+                                format: date-time
+                                type: string
+                              files:
+                                description: The number of its files.
+                                format: int64
+                                maximum: 9007199254740991
+                                minimum: 0
+                                type: integer
+                              reason:
+                                description: '`Schedule`: `data.keep` asks for it. `BeforeRemoval`: the next copy had less than half of its files. `Replaced`: a rejoin or a rewind has replaced its files.'
+                                maxLength: 32
+                                type: string
+                            required:
+                            - asOf
+                            - files
+                            - reason
+                            type: object
+                          maxItems: 101
+                          type: array
+                          x-kubernetes-list-type: atomic
                         state:
                           description: '`Pending`: the first copy is not complete. `Current`: the lag is within `maxLoss`. `Behind`: the lag exceeds `maxLoss`. `Diverged`: it may have writes that the primary lacks, and is kept until `kubectl hanse resync`. `Lost`: the member''s lease has expired.'
                           enum:

@@ -58,6 +58,8 @@ pub enum Mutation {
     CheckRetired,
     /// A host switches its revision only if most voters certify the switch.
     CheckRevision,
+    /// A follower replaces a lost primary only with the highest position of the whole synchronous set.
+    CheckSeal,
 }
 
 impl Mutation {
@@ -78,6 +80,9 @@ impl Mutation {
 
     /// The faults that only a leader's lies about a rollout bring to light.
     pub const OF_ROLLOUTS: [Self; 1] = [Self::CheckRevision];
+
+    /// The faults that only a database with `data.commit: Quorum` brings to light.
+    pub const OF_QUORUMS: [Self; 1] = [Self::CheckSeal];
 
     /// All other faults.
     pub const ALL: [Self; 13] = [

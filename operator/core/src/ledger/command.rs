@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     certificate::Handover,
-    data::DataDecision,
+    data::{DataDecision, LogPosition},
     description::Gateway,
     governance::Motion,
     grant::Grant,
@@ -244,6 +244,15 @@ pub enum Command {
         /// The decision.
         decision: DataDecision,
     },
+    /// The issuer, a host of a database with `data.commit: Quorum`, has done the duty that its orders name.
+    Attest {
+        /// Which workload.
+        workload: WorkloadKey,
+        /// The epoch of these orders.
+        epoch: Epoch,
+        /// The position of its database.
+        position: LogPosition,
+    },
     /// The issuer, a host of an opened stage, has tested the newest revision.
     Judge {
         /// Which workload.
@@ -393,7 +402,7 @@ impl Command {
             }
             Self::HandOver { .. } => (Lane::Leader, Level::TRUST),
             Self::Fail { .. } => (Lane::Member, Level::TASKS_FAIL),
-            Self::DecideData { .. } => (Lane::Member, Level::SAFE_DATA),
+            Self::DecideData { .. } | Self::Attest { .. } => (Lane::Member, Level::SAFE_DATA),
             Self::Judge { .. } | Self::Steer { .. } => (Lane::Member, Level::ROLLOUTS),
             Self::Try { .. } => (Lane::Member, Level::TRIALS),
             Self::Stray { .. } => (Lane::Member, Level::SUCCESSIONS),
@@ -456,6 +465,7 @@ impl Command {
             | Self::Complete { workload, .. }
             | Self::Fail { workload, .. }
             | Self::DecideData { workload, .. }
+            | Self::Attest { workload, .. }
             | Self::Judge { workload, .. }
             | Self::Steer { workload, .. }
             | Self::Stray { workload } => Some(workload),

@@ -51,6 +51,7 @@ mod outages;
 mod outcome;
 mod placements;
 mod prepared;
+mod quorums;
 mod rollouts;
 mod room;
 mod rows;
@@ -355,26 +356,29 @@ impl State {
         signed: &SignedCommand,
         command: Command,
     ) -> Result<u64, Rejection> {
-        let command = match command {
+        match command {
             Command::Found {
                 federation,
                 founder,
                 timings,
                 level,
-            } => {
-                self.found(index, signed, federation, founder, (timings, level))?;
-                return Ok(index);
-            }
+            } => self.found(index, signed, federation, founder, (timings, level))?,
             Command::Admit {
                 invitation,
                 newcomer,
                 proof,
-            } => {
-                self.admit(index, signed, invitation, newcomer, &proof)?;
-                return Ok(index);
-            }
-            asked_by_a_member => asked_by_a_member,
-        };
+            } => self.admit(index, signed, invitation, newcomer, &proof)?,
+            asked => return self.execute_for_member(index, signed, asked),
+        }
+        Ok(index)
+    }
+
+    fn execute_for_member(
+        &mut self,
+        index: u64,
+        signed: &SignedCommand,
+        command: Command,
+    ) -> Result<u64, Rejection> {
         let issuer = self.authorize(signed, &command)?;
         match command {
             Command::PutWorkload { key, base, spec } => {
@@ -412,6 +416,11 @@ impl State {
             Command::DecideData { workload, decision } => {
                 self.decide_data(index, &workload, decision)
             }
+            Command::Attest {
+                workload,
+                epoch,
+                position,
+            } => self.attest(index, &issuer, &workload, (epoch, position)),
             Command::Judge {
                 workload,
                 attempt,

@@ -7,10 +7,12 @@
 //!
 //! The ledger keeps the [`Lineage`], followers report a [`CopyReport`], and a [`Driver`] turns a [`Role`] into objects.
 
+mod clients;
 mod cloudnative_pg;
 mod decision;
 mod driver;
 mod guard;
+mod quorum;
 mod sample;
 #[cfg(test)]
 mod tests;
@@ -21,13 +23,15 @@ use std::collections::BTreeSet;
 use cronexpr::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::decision::Choice;
 pub use self::{
-    decision::{Consents, DataDecision, Orders},
+    clients::LocalName,
+    decision::{Consents, DataDecision, Orders, Rewind},
     driver::{CustomKind, DATA_LABEL, Driver, Probe, Site},
     guard::{DATA_NODE_LABEL, waits_for_a_node, with_running_guard},
-    sample::Sample,
+    quorum::{LogPosition, Quorum, QuorumOrders},
+    sample::{LogSample, Sample},
 };
+pub(crate) use self::{decision::Choice, quorum::Duty};
 pub use crate::workload::TEMPLATE_CLAIM_ANNOTATION;
 use crate::{
     id::{Epoch, MemberName},
@@ -45,7 +49,7 @@ impl DataDriver {
     }
 
     /// Changes a rendered object as the ledger's orders require.
-    fn obey(self, object: &mut serde_json::Value, site: &Site<'_>, orders: Orders) {
+    fn obey(self, object: &mut serde_json::Value, site: &Site<'_>, orders: &Orders) {
         match self {
             Self::Volumes => volumes::obey(object, site, orders),
             Self::CloudNativePG => cloudnative_pg::obey(object, orders),
@@ -70,6 +74,9 @@ pub struct Lineage {
     /// The owner's consents.
     #[serde(default, skip_serializing_if = "is_default")]
     pub consents: Consents,
+    /// The synchronous set of `data.commit: Quorum`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quorum: Option<Box<Quorum>>,
 }
 
 impl Default for Lineage {
@@ -86,6 +93,7 @@ impl Lineage {
             demoted_ms: None,
             diverged: BTreeSet::new(),
             consents: Consents::default(),
+            quorum: None,
         }
     }
 
@@ -131,6 +139,10 @@ impl Role {
 /// A follower's report about its copy. A primary or source reports only its position, timeline and problem.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is an independent fact in a released format"
+)]
 pub struct CopyReport {
     /// The copy has all writes before this time, in milliseconds since 1970 by the follower's clock. `None` before the first copy.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -154,9 +166,51 @@ pub struct CopyReport {
     /// Whether its last attempt failed only for files that kept changing, or its slow mover is still finishing a handover.
     #[serde(skip_serializing_if = "is_default")]
     pub is_busy: bool,
+    /// Whether the commits of this primary wait, because no follower of its synchronous set is connected.
+    #[serde(skip_serializing_if = "is_default")]
+    pub commits_wait: bool,
+    /// The position before which this primary has removed its log.
+    #[serde(skip_serializing_if = "is_default")]
+    pub log_start: u64,
+    /// The older copies in this follower's store, the oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub older: Vec<OlderCopy>,
+}
+
+/// The most older copies of one follower: those of `data.keep`, and three for each other reason.
+pub const MAX_OLDER_COPIES: usize = 101;
+
+/// An older copy in a follower's store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct OlderCopy {
+    /// Its time, in seconds since 1970 by the follower's clock.
+    pub as_of: u64,
+    /// The number of its files.
+    pub files: u64,
+    /// Why it is kept.
+    pub reason: KeptFor,
+}
+
+/// Why a follower keeps an older copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum KeptFor {
+    /// `data.keep` asks for it.
+    Schedule,
+    /// The next copy had less than half of its files.
+    BeforeRemoval,
+    /// It has files that a rejoin or a rewind has replaced.
+    Replaced,
 }
 
 impl CopyReport {
+    /// Whether it needs a part of the log that the primary has removed.
+    pub(crate) fn has_missed_log(&self, primary: &Self) -> bool {
+        !self.is_current && (1..primary.log_start).contains(&self.position)
+    }
+
     /// Whether it has writes that the primary lacks. A promoted database reports the position at which its timeline began, or 0 after a
     /// restart.
     #[must_use]

@@ -72,12 +72,14 @@ mod wave;
 pub use audience::{Audience, HostOwners, MAX_OWNERS};
 pub use autoscale::Autoscaler;
 pub use bundle::{Bundle, Companion, MAX_COMPANIONS, WorkloadRef};
-pub use data::{DataDriver, DataRules};
+pub use data::{Commit, Consistency, DataDriver, DataRules, Rejoin, Retention};
 pub use error::SpecError;
 pub(crate) use failover::FAILBACK_AFTER;
 pub use failover::{Failover, OnDisconnect, SurgeWhen};
 pub use fencing::{FenceImage, FencedBy, has_same_pods, with_running_fences, without_fence};
-pub(crate) use fencing::{fence_container, fence_users, has_pods_to_spare};
+pub(crate) use fencing::{
+    PAUSED_ANNOTATION, STORE_VOLUME, fence_container, fence_users, has_pods_to_spare, is_paused,
+};
 pub use forwarding::{GATEWAY_LABEL, ServicePort, ServiceShape};
 pub use groups::is_in_every_namespace;
 pub use guest::rename_subjects;
@@ -444,6 +446,10 @@ impl WorkloadSpec {
             (self.failover.hard_stop, Level::HARD_STOPS),
             (!self.traffic.is_empty(), Level::TRAFFIC),
             (self.data.is_some(), Level::DATA),
+            (
+                self.data.as_deref().is_some_and(DataRules::needs_safe_data),
+                Level::SAFE_DATA,
+            ),
             (
                 self.rollout.is_some() || self.revisions.is_some(),
                 Level::ROLLOUTS,

@@ -6,11 +6,7 @@
 use std::time::Duration;
 
 use hanse_core::{
-    command::Command,
-    data::DataDecision,
-    health::bounded,
-    id::WorkloadKey,
-    slice::{OwnedWorkload, PlacementPhase},
+    command::Command, data::DataDecision, health::bounded, id::WorkloadKey, slice::OwnedWorkload,
     state::Outcome,
 };
 use hanse_crds::{FederatedWorkload, names};
@@ -104,26 +100,16 @@ fn data_command(
 ) -> Result<Command, String> {
     let slice = uplink.slice().borrow().clone();
     let owned = slice.as_ref().and_then(|slice| slice.workload(&workload));
-    if matches!(decision, DataDecision::Resync { .. }) && !owned.is_some_and(has_sound_primary) {
+    if matches!(
+        decision,
+        DataDecision::Resync { .. } | DataDecision::Rejoin { .. }
+    ) && !owned.is_some_and(OwnedWorkload::has_sound_primary)
+    {
         return Err(
             "its primary is not ready, so that member may have the last good copy".to_owned(),
         );
     }
     Ok(Command::DecideData { workload, decision })
-}
-
-/// A primary that has lost its volumes is not ready. The ledger knows no reports, so it cannot check this.
-fn has_sound_primary(owned: &OwnedWorkload) -> bool {
-    let source = owned.lineage.as_ref().map(|lineage| &lineage.source);
-    source
-        .and_then(|name| owned.hosts.get(name))
-        .is_some_and(|host| {
-            let report = host
-                .report
-                .as_ref()
-                .filter(|report| report.epoch == host.epoch);
-            report.is_some_and(|report| report.phase == PlacementPhase::Ready)
-        })
 }
 
 /// Removes the annotation or writes the rejection into it, unless its user has changed it meanwhile.

@@ -334,7 +334,7 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
             fence_key,
             password: &data_password,
         };
-        (here.manifests, added) = site.render_under(driver, placement.orders)?;
+        (here.manifests, added) = site.render_under(driver, &placement.orders)?;
     }
     let fence = match (spec.has_fences(), fence) {
         (false, _) => None,

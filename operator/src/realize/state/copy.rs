@@ -3,7 +3,8 @@
 use std::{net::IpAddr, time::Duration};
 
 use hanse_core::{
-    data::{CopyReport, Probe, Role, Sample},
+    command::Command,
+    data::{CopyReport, LogPosition, Probe, QuorumOrders, Role, Sample},
     id::{Epoch, WorkloadKey},
 };
 use tokio::time::Instant;
@@ -38,6 +39,7 @@ pub(crate) struct Target {
     pub(crate) namespace: String,
     pub(crate) selector: String,
     max_loss: Duration,
+    quorum: Option<Box<QuorumOrders>>,
 }
 
 pub(crate) struct Watched {
@@ -56,6 +58,10 @@ pub(crate) struct Watched {
     age: Option<(Instant, Duration)>,
     copy: CopyReport,
     reported: (CopyReport, Instant),
+    /// The answer to the last poll, while the ledger has a synchronous set.
+    last_sample: Option<Sample>,
+    /// The position with which the last two samples prove the duty in `target.quorum`.
+    attestation: Option<LogPosition>,
 }
 
 /// An answer of a pod, with the start of the poll on both clocks.
@@ -87,6 +93,7 @@ impl Target {
             namespace: verified.consent().namespace.clone(),
             selector: labels.join(","),
             max_loss: spec.data.as_ref()?.max_loss(),
+            quorum: placement.orders.quorum.clone(),
         })
     }
 
@@ -118,6 +125,8 @@ impl Watched {
             age: None,
             copy: CopyReport::default(),
             reported: (CopyReport::default(), now),
+            last_sample: None,
+            attestation: None,
         }
     }
 
@@ -148,13 +157,18 @@ impl Watched {
         match self.target.role {
             Role::Primary => self.refuses_writes,
             Role::Source | Role::Diverged => !self.refuses_writes,
-            Role::Follower { .. } => self.awaited_handover().is_some(),
+            Role::Follower { .. } => {
+                let quorum = self.target.quorum.as_ref();
+                self.awaited_handover().is_some() || quorum.is_some_and(|orders| orders.is_urgent())
+            }
         }
     }
 
     /// Returns whether the workload needs a round.
     pub(crate) fn note(&mut self, polled: Polled) -> bool {
         let refused_writes = self.refuses_writes;
+        let is_newly_proven =
+            self.note_proof(polled.answer.as_ref().ok().map(|(_, sample)| sample));
         match polled.answer {
             Ok((address, sample)) => {
                 (self.address, self.failures) = (Some(address), 0);
@@ -176,7 +190,18 @@ impl Watched {
             } else {
                 POLL_EVERY.max(took + took.min(MAX_REST))
             };
-        self.report(polled.began + took) || refused_writes != self.refuses_writes
+        self.report(polled.began + took) || refused_writes != self.refuses_writes || is_newly_proven
+    }
+
+    /// Returns whether this sample completes the proof of a duty.
+    fn note_proof(&mut self, sample: Option<&Sample>) -> bool {
+        let Some(orders) = &self.target.quorum else {
+            return false;
+        };
+        let earlier = std::mem::replace(&mut self.last_sample, sample.cloned());
+        let samples = earlier.as_ref().zip(sample);
+        let proven = samples.and_then(|(earlier, latest)| orders.attestation(earlier, latest));
+        std::mem::replace(&mut self.attestation, proven).is_none() && proven.is_some()
     }
 
     fn note_failure(&mut self, error: String) {
@@ -206,11 +231,17 @@ impl Watched {
     fn note_sample(&mut self, sample: Sample, began: Instant) {
         self.refuses_writes = sample.is_writable == Some(false);
         self.copy.problem = sample.problem;
-        self.copy.position = sample.position;
+        // A database whose query has failed answers without its gauges.
+        if sample.position > 0 || sample.timeline > 0 {
+            self.copy.position = sample.position;
+        }
         // A database that has lost its source names the timeline of its last restart point.
         self.copy.timeline = self.copy.timeline.max(sample.timeline);
         self.copy.refuses_primary = sample.refuses_primary;
         self.copy.is_busy = sample.is_busy;
+        self.copy.commits_wait = sample.log.commits_wait;
+        self.copy.log_start = sample.log.start;
+        self.copy.older = sample.older;
         match self.target.role {
             Role::Source => {
                 self.copy.complete_for = self.refuses_writes.then_some(self.target.epoch);
@@ -290,6 +321,9 @@ impl Workloads {
                     watched.due = Instant::now();
                     watched.failures = 0;
                 }
+                if watched.target.quorum != target.quorum {
+                    (watched.attestation, watched.due) = (None, Instant::now());
+                }
                 watched.target = target;
             }
             before => {
@@ -338,6 +372,18 @@ impl Workloads {
             let (report, _) = &watched.reported;
             let is_follower = matches!(watched.target.role, Role::Follower { .. });
             (is_follower || *report != CopyReport::default()).then(|| report.clone().into())
+        })
+    }
+
+    /// The attestation that the ledger awaits from this member, once the database has proven it.
+    pub(crate) fn attestation(&self, key: &WorkloadKey) -> Option<Command> {
+        self.with(key, |state| {
+            let watched = state.copy.as_ref()?;
+            Some(Command::Attest {
+                workload: key.clone(),
+                epoch: watched.target.quorum.as_ref()?.epoch,
+                position: watched.attestation?,
+            })
         })
     }
 

@@ -40,7 +40,7 @@ impl Record {
             generation: placement.generation,
             share: placement.share.clone(),
             role: placement.role,
-            orders: placement.orders,
+            orders: placement.orders.clone(),
             rollout: placement.rollout.clone(),
             restarts: placement.restarts.clone(),
             objects: BTreeMap::new(),
@@ -66,9 +66,9 @@ impl Record {
 
     /// This record if it is of the same decision; otherwise `wanted`, which is empty.
     pub(crate) fn or(self, wanted: Self) -> Self {
-        let decision =
-            |record: &Self| (record.epoch, record.generation, record.role, record.orders);
+        let decision = |record: &Self| (record.epoch, record.generation, record.role);
         if decision(&self) == decision(&wanted)
+            && self.orders == wanted.orders
             && self.share == wanted.share
             && self.rollout == wanted.rollout
             && self.restarts == wanted.restarts

@@ -58,6 +58,7 @@ fn status_of(
     quorate: bool,
 ) -> FederatedWorkloadStatus {
     let question = Question {
+        key: &"acme/shop/web".parse().unwrap(),
         slice: &slice("acme", "acme-1", 20),
         owned: Some(owned),
         problem,
@@ -112,6 +113,7 @@ fn the_warning_about_claims_stays_without_a_quorum() {
         .push(claim.try_into().unwrap());
     let before = status_of(&owned, None, true);
     let question = Question {
+        key: &"acme/shop/web".parse().unwrap(),
         slice: &slice("acme", "acme-1", 20),
         owned: Some(&owned),
         problem: None,
@@ -249,6 +251,7 @@ fn nothing_is_ready_before_the_ledger_and_the_planner_have_the_edit() {
     let owned = workload(&hosts, stale);
     let slice = slice("acme", "acme-1", 20);
     let mut question = Question {
+        key: &"acme/shop/web".parse().unwrap(),
         slice: &slice,
         owned: Some(&owned),
         problem: None,
@@ -460,6 +463,7 @@ fn that_it_survives_a_loss_is_said_once_there_is_known_to_be_room_and_then_holds
     let mut told = |drilled: u64, owned: &OwnedWorkload, before: &FederatedWorkloadStatus| {
         slice.federation.drilled = drilled;
         let question = Question {
+            key: &"acme/shop/web".parse().unwrap(),
             slice: &slice,
             owned: Some(owned),
             problem: None,
@@ -552,6 +556,7 @@ fn in_a_revoked_member_no_workload_waits_for_a_quorum() {
     let slice = slice("acme", "acme-1", 20);
     let reasons = |owned, quorate| {
         let question = Question {
+            key: &"acme/shop/web".parse().unwrap(),
             slice: &slice,
             owned,
             problem: None,
@@ -586,6 +591,7 @@ fn without_a_quorum_what_this_member_stopped_is_shown_as_stopped() {
     stopped.ready = 0;
     stopped.message = "stopped: this member's lease ended".to_owned();
     let question = Question {
+        key: &"acme/shop/web".parse().unwrap(),
         slice: &slice("acme", "acme-1", 20),
         owned: Some(&owned),
         problem: None,

@@ -1,7 +1,10 @@
 //! The copies of a workload's data as its owner sees them, and whether a failover would keep the data.
 
 use super::{HostStanding, HostState, OwnedWorkload, PlacementPhase};
-use crate::{data::CopyReport, id::MemberName};
+use crate::{
+    data::CopyReport,
+    id::{Epoch, MemberName},
+};
 
 /// Why a failover would lose more than `data.maxLoss` allows.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,6 +64,63 @@ impl OwnedWorkload {
             .as_ref()
             .is_some_and(|lineage| lineage.diverged.contains(name))
             || copy.is_some_and(|copy| copy.has_diverged(self.source_copy()))
+    }
+
+    /// Whether its primary is ready, or only waits for a follower. A primary that has lost its volumes is neither. The ledger knows no
+    /// reports, so it cannot check this.
+    #[must_use]
+    pub fn has_sound_primary(&self) -> bool {
+        let source = self.lineage.as_ref().map(|lineage| &lineage.source);
+        let host = source.and_then(|name| self.hosts.get(name));
+        let report = host.and_then(|host| {
+            host.report
+                .as_ref()
+                .filter(|report| report.epoch == host.epoch)
+        });
+        report.is_some_and(|report| report.phase == PlacementPhase::Ready)
+            || self.source_copy().is_some_and(|copy| copy.commits_wait)
+    }
+
+    /// Whether `data.rejoin` replaces the data in this standby. A mover first saves its files. A database goes only if it cannot have an
+    /// acknowledged write that the primary lacks.
+    #[must_use]
+    pub fn rejoins(&self, name: &MemberName) -> bool {
+        if !self.spec.data.as_ref().is_some_and(|data| data.rejoins()) {
+            return false;
+        }
+        if !self.spec.has_database() {
+            return self.has_diverged(name);
+        }
+        let quorum = self
+            .lineage
+            .as_ref()
+            .and_then(|lineage| lineage.quorum.as_ref());
+        let copies = self
+            .hosts
+            .get(name)
+            .and_then(HostStanding::copy)
+            .zip(self.source_copy());
+        // If no follower can stream, the primary may have been restored from an older backup.
+        let has_missed_log = copies.is_some_and(|(copy, primary)| copy.has_missed_log(primary))
+            && self.protection().is_ok();
+        quorum.is_some_and(|quorum| quorum.disposable.contains(name))
+            && (self.has_diverged(name) || has_missed_log)
+    }
+
+    /// The standbys whose data is to be replaced now, each with its epoch.
+    pub fn due_rejoins(&self) -> impl Iterator<Item = (&MemberName, Epoch)> {
+        let living = self
+            .hosts
+            .iter()
+            .filter(|(_, host)| host.standby && host.lease_held);
+        let due = living.filter(|(name, _)| self.rejoins(name) && self.has_sound_primary());
+        due.map(|(name, host)| (name, host.epoch))
+    }
+
+    /// The member without which a failover has to wait, because it may have the only copy of an acknowledged write.
+    #[must_use]
+    pub fn sole_witness(&self) -> Option<&MemberName> {
+        self.lineage.as_ref()?.quorum.as_ref()?.leaving.first()
     }
 
     /// The standbys that copy its data.

@@ -247,7 +247,7 @@ impl Row for AssignedPlacement {
             epoch: self.epoch,
             prepared: self.prepared,
             role: self.role,
-            orders: self.orders,
+            orders: self.orders.clone(),
             completed: self.completed.clone(),
             failed: self.failed.clone(),
             rollout: self.rollout.clone(),

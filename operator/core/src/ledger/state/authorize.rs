@@ -147,6 +147,8 @@ impl State {
             | Command::PublishForbiddenKinds { .. }
             // A verdict counts only for its issuer, and only if the issuer is in an opened stage.
             | Command::Judge { .. }
+            // An attestation counts only for its issuer, and only if the ledger awaits it.
+            | Command::Attest { .. }
             | Command::ConfirmRemoval { .. } => Permission::of(true, "", ""),
         }
     }

@@ -42,9 +42,26 @@ impl State {
         let Some(lineage) = self.lineage(key) else {
             return invalid("it has no `spec.data`, or has not run yet".to_owned());
         };
+        let mut older = None;
         let (epoch, member, accepts_loss, after_ms) = match decision {
             DataDecision::Resync { epoch, member } => {
-                return self.resync_safely(index, key, member, epoch);
+                self.resync_safely(index, key, member, epoch)?;
+                self.update_quorum(index, key);
+                return Ok(());
+            }
+            DataDecision::Rejoin { epoch, member } => {
+                return self.rejoin(index, key, member, epoch);
+            }
+            DataDecision::Rewind {
+                epoch,
+                member,
+                as_of,
+            } => {
+                if lineage.has_own_writes(&member) || self.prepared.get(key, &member).is_none() {
+                    return invalid(format!("{member} is no follower"));
+                }
+                older = Some(as_of);
+                (epoch, Some(member), true, Some(as_of.saturating_mul(1_000)))
             }
             DataDecision::HandOver { epoch, member } => (epoch, Some(member), false, None),
             DataDecision::Promote {
@@ -59,6 +76,7 @@ impl State {
             member,
             accepts_loss,
             after_ms,
+            older,
         };
         self.check_choice(key, lineage, &choice)?;
         let is_source = choice.member.as_ref() == Some(&lineage.source);
@@ -66,9 +84,42 @@ impl State {
             if is_source {
                 consents.adopt = Some(Epoch(index));
                 consents.discard.clear();
+                consents.save.clear();
+                consents.rewind = None;
             }
             consents.choice = (!is_source).then_some(choice);
         }
+        // The source may start with older data, so the followers may have acknowledged writes that it lacks.
+        if let Some(lineage) = self.lineage_mut(key).filter(|_| is_source) {
+            lineage.quorum = None;
+            self.update_quorum(index, key);
+        }
+        Ok(())
+    }
+
+    fn rejoin(
+        &mut self,
+        index: u64,
+        key: &WorkloadKey,
+        member: MemberName,
+        epoch: Epoch,
+    ) -> Result<(), Rejection> {
+        if self
+            .members
+            .get(&member)
+            .is_some_and(|row| row.level < Level::SAFE_DATA)
+        {
+            return invalid(format!(
+                "the operator of {member} cannot save its files: upgrade it"
+            ));
+        }
+        self.resync_safely(index, key, member.clone(), epoch)?;
+        if let Some(lineage) = self.lineage_mut(key)
+            && lineage.consents.discard.contains_key(&member)
+        {
+            lineage.consents.save.insert(member);
+        }
+        self.update_quorum(index, key);
         Ok(())
     }
 
@@ -131,6 +182,18 @@ impl State {
         self.choice(key).is_some_and(|choice| choice.accepts_loss)
     }
 
+    /// Whether `data.acceptLoss` names the present loss of the source.
+    pub(crate) fn field_accepts_loss(&self, key: &WorkloadKey) -> bool {
+        let rules = self
+            .workloads
+            .get(key)
+            .and_then(|row| row.spec.data.as_ref());
+        let loss = self
+            .lineage(key)
+            .and_then(|lineage| self.loss_epoch(lineage));
+        loss.is_some() && rules.and_then(|rules| rules.accept_loss) == loss
+    }
+
     /// Lets the primary's data replace a standby's. A mover keeps its files until the new copy is complete.
     pub(super) fn resync_safely(
         &mut self,
@@ -178,6 +241,7 @@ impl State {
             .insert(key.clone(), member.clone(), Epoch(index));
         if let Some(lineage) = self.lineage_mut(key) {
             lineage.diverged.remove(&member);
+            lineage.consents.save.remove(&member);
             lineage.consents.discard.insert(member, Epoch(index));
         }
         Ok(())
@@ -189,12 +253,19 @@ impl State {
             return Orders::default();
         };
         let adopt = lineage.consents.adopt.filter(|_| lineage.source == *member);
+        let rewind = lineage
+            .consents
+            .rewind
+            .filter(|_| lineage.source == *member);
         // An earlier level records no consent for a first start. Only a primary that was ready gets followers.
         let has_run = self.level >= Level::SAFE_DATA || self.prepared.of(key).next().is_some();
         Orders {
             adopt,
             expects_data: adopt.is_none() && has_run,
             discard: lineage.consents.discard.get(member).copied(),
+            saves: lineage.consents.save.contains(member),
+            rewind: rewind.map(Box::new),
+            quorum: self.quorum_orders(key, member),
         }
     }
 

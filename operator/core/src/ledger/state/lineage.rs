@@ -3,7 +3,7 @@
 use super::{Keep, Removal, State, Workload, outages::DataLoss};
 use crate::{
     command::PlacementChange,
-    data::{Lineage, Role},
+    data::{Lineage, Rewind, Role},
     id::{Epoch, MemberName, WorkloadKey},
     level::Level,
     reason::Reason,
@@ -19,6 +19,11 @@ impl State {
 
     pub(super) fn lineage_mut(&mut self, workload: &WorkloadKey) -> Option<&mut Lineage> {
         self.workloads.get_mut(workload)?.lineage.as_mut()
+    }
+
+    pub(super) fn has_data(&self, workload: &WorkloadKey) -> bool {
+        let row = self.workloads.get(workload);
+        row.is_some_and(|row| row.spec.data.is_some())
     }
 
     /// The role of a host or standby of a workload with `spec.data`.
@@ -76,8 +81,13 @@ impl State {
             return true;
         };
         let source = self.members.get(&lineage.source);
+        if lineage.source == *member {
+            return true;
+        }
+        if let Some(is_admitted) = self.quorum_admits(row) {
+            return is_admitted;
+        }
         match row.reason {
-            _ if lineage.source == *member => true,
             Reason::DataLost { .. } => {
                 source.is_none_or(|it| !it.lease.is_held())
                     || self.prepared.get(workload, &lineage.source).is_none()
@@ -142,8 +152,14 @@ impl State {
             Some(_) if !starts_anew => None,
             Some(_) | None => self.adoption(index),
         };
+        next.consents.rewind = self.rewind_under(index, row);
+        next.quorum = self.quorum_under(index, key, &row.member, &row.reason);
         if let Some(last) = lineage.clone() {
             next.diverged = last.diverged;
+            // A lost source may have writes that it never acknowledged.
+            if last.quorum.is_some_and(|quorum| quorum.is_sealed) {
+                next.diverged.insert(last.source.clone());
+            }
             if let Reason::DataLost { after_ms, .. } = row.reason {
                 next.diverged.insert(last.source.clone());
                 let workload = key.clone();
@@ -156,9 +172,40 @@ impl State {
         }
         next.diverged
             .retain(|it| *it != row.member && self.prepared.get(key, it).is_some());
+        if next
+            .consents
+            .rewind
+            .is_some_and(|order| order.epoch == next.epoch)
+        {
+            self.follow_rewind(key, &mut next);
+        }
         if let Some(workload) = self.workloads.get_mut(key) {
             workload.lineage = Some(next);
         }
+    }
+
+    /// Lets the other followers replace their files, which may be newer than the position of the rewound member, after they have saved them.
+    fn follow_rewind(&self, key: &WorkloadKey, next: &mut Lineage) {
+        for (name, _) in self.prepared.of(key) {
+            if !next.has_own_writes(name) {
+                next.consents.discard.insert(name.clone(), next.epoch);
+                next.consents.save.insert(name.clone());
+            }
+        }
+    }
+
+    /// The older copy that the member of `row` starts with. An order stays while its member is the source, because it may be unused.
+    fn rewind_under(&self, index: u64, row: &PlacementChange) -> Option<Rewind> {
+        let lineage = self.lineage(&row.workload)?;
+        if lineage.source == row.member {
+            return lineage.consents.rewind;
+        }
+        let choice = self.choice(&row.workload);
+        let choice = choice.filter(|choice| choice.member.as_ref() == Some(&row.member))?;
+        Some(Rewind {
+            epoch: Epoch(index),
+            as_of: choice.older?,
+        })
     }
 
     /// Follows an edit that adds or removes `spec.data`, or asks for a resync. A workload that is created again starts where it left its data.

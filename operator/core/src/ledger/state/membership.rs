@@ -297,6 +297,7 @@ impl State {
         member.forbidden_kinds = None;
         member.trust.recipient = None;
         self.keep_invitations(|invitation| invitation.sponsor != *name);
+        self.update_quorums_in(index, name);
         self.release_revoked(name);
         Ok(())
     }
@@ -375,6 +376,7 @@ impl State {
             if let Some(lease) = change(member.lease) {
                 member.lease = lease;
                 member.generation = Generation(index);
+                self.update_quorums_in(index, name);
             }
         }
     }

@@ -40,10 +40,16 @@ impl State {
             self.note_revoked_primaries(&author.leader, &changes);
         }
         let rollouts = self.rollouts_in(&changes);
+        let keys = changes.iter().map(|row| &row.workload);
+        let with_data: BTreeSet<_> = keys.filter(|key| self.has_data(key)).cloned().collect();
         // Removals first: a `Single` that moves is removed from one member before it is placed on another.
         let (removals, placements): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|row| row.share.is_none());
         for row in removals {
+            if row.prepared && self.is_current(&row) && self.is_relay(&row) {
+                self.promote(index, &row);
+                continue;
+            }
             if !self.is_current(&row) || self.keeps_data_in(&row.workload, &row.member) {
                 continue;
             }
@@ -67,6 +73,9 @@ impl State {
                 self.promote(index, &row);
                 self.place(index, row);
             }
+        }
+        for workload in &with_data {
+            self.update_quorum(index, workload);
         }
         for workload in &rollouts {
             self.advance_rollout(workload);

@@ -109,6 +109,7 @@ pub(super) fn check_bytes(signed: &SignedCommand, command: &Command) -> Result<(
             | Command::PublishForbiddenKinds { .. }
             | Command::Complete { .. }
             | Command::Fail { .. }
+            | Command::Attest { .. }
             | Command::Judge { .. }
             | Command::Steer { .. }
     );

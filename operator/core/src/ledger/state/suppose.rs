@@ -54,6 +54,14 @@ impl State {
         let _ = self.fence(index, &lost);
     }
 
+    /// `RenewLeases`.
+    #[cfg(test)]
+    pub(crate) fn suppose_back(&mut self, member: &MemberName) {
+        let (index, lost) = (self.next_index(), self.members[member].lease.epoch());
+        self.renew_leases(index, &[(member.clone(), lost)].into())
+            .unwrap();
+    }
+
     /// `PutWorkload`, on top of the current generation, and the end of its rollout.
     pub(crate) fn suppose_put(
         &mut self,

@@ -63,6 +63,13 @@ impl State {
             return Err(Rejection::Conflict { base, current });
         }
         self.check_room(key, existing, signed)?;
+        if spec
+            .data
+            .as_ref()
+            .is_some_and(|data| data.needs_safe_data())
+        {
+            self.check_operators(key, "`commit`, `rejoin`, `consistency` or `keep` in `data`")?;
+        }
         let spec = shared::spec(spec);
         let (stable, rollout) = self.rollout_after_edit(index, key, existing, &spec)?;
         let becomes_single = existing.is_some_and(|row| {
@@ -104,6 +111,7 @@ impl State {
         }
         self.workloads.insert(key.clone(), workload);
         self.edit_lineage(index, key);
+        self.update_quorum(index, key);
         self.advance_rollout(key);
         Ok(index)
     }

@@ -3,11 +3,12 @@
 use serde_json::{Value, json};
 
 use super::{
-    Orders, Role,
+    Orders, QuorumOrders, Role,
     driver::{CustomKind, Driver, Probe, Site, object_at, object_name, prepend},
 };
 use crate::{
     id::WorkloadKey,
+    json::Json,
     workload::{Manifest, STOP_ANNOTATION, WorkloadSpec, fence_container},
 };
 
@@ -38,6 +39,7 @@ pub(super) static DRIVER: Driver = Driver {
         connected: Some("cnpg_hanse_connected"),
         diverged: None,
         busy: None,
+        log: Some("cnpg_hanse_"),
     },
     consistency: "Transactional",
 };
@@ -53,14 +55,14 @@ const FIRST_COPY: &str = "hanse-first-copy";
 
 /// The operator's own lag is 0 in a follower that has lost its connection, so it cannot bound a loss. The two times of the last message are
 /// equal in a new connection that has had no message yet. The time of a commit is by the primary's clock, so it counts only up to the receipt
-/// of the last message.
+/// of the last message. A follower has a received position only once it has replayed its own log, so `sealed` never names too low a position.
 const QUERIES: &str = "hanse:
   query: |
     SELECT (NOT pg_is_in_recovery())::int AS writable,
       COALESCE(GREATEST(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0', 0)::float8 AS position,
       CASE WHEN pg_is_in_recovery() THEN GREATEST(
         (SELECT received_tli FROM pg_stat_wal_receiver), (SELECT timeline_id FROM pg_control_checkpoint()),
-        (SELECT min_recovery_end_timeline FROM pg_control_recovery())
+        (SELECT min_recovery_end_timeline FROM pg_control_recovery()), log.timeline
       ) ELSE ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int END AS timeline,
       (SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming')::int AS connected,
       COALESCE(extract(epoch FROM clock_timestamp() - GREATEST((
@@ -69,13 +71,31 @@ const QUERIES: &str = "hanse:
       ), (
         SELECT LEAST(last_msg_send_time, last_msg_receipt_time) FROM pg_stat_wal_receiver
         WHERE status = 'streaming' AND flushed_lsn >= latest_end_lsn AND last_msg_send_time <> last_msg_receipt_time
-      ))), -1)::float8 AS age
+      ))), -1)::float8 AS age,
+      CASE WHEN pg_is_in_recovery() THEN 0 ELSE log.start END::float8 AS log_start,
+      CASE WHEN pg_is_in_recovery() THEN 0 ELSE pg_current_wal_flush_lsn() - '0/0' END::float8 AS flushed,
+      COALESCE(substring(current_setting('synchronous_standby_names') FROM 'hanse_set_([0-9]+)'), '-1')::float8 AS synchronous_set,
+      (NOT pg_is_in_recovery() AND current_setting('synchronous_standby_names') LIKE '%hanse_set_%'
+        AND NOT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'quorum'))::int AS commits_wait,
+      COALESCE(CASE WHEN pg_is_in_recovery() AND pg_last_wal_receive_lsn() IS NOT NULL AND NOT EXISTS (SELECT FROM pg_stat_wal_receiver)
+        THEN substring(current_setting('primary_conninfo') FROM '/hanse-sealed-([0-9]+)') END, '-1')::float8 AS sealed
+    FROM (
+      SELECT max(('x' || left(name, 8))::bit(32)::int) AS timeline, COALESCE(min(
+        ('x' || substr(name, 9, 8))::bit(32)::bigint * 4294967296 + ('x' || right(name, 8))::bit(32)::bigint * bytes_per_wal_segment
+      ), 0) AS start
+      FROM pg_ls_waldir(), pg_control_init() WHERE name ~ '^[0-9A-F]{24}$'
+    ) AS log
   metrics:
     - writable: {usage: GAUGE, description: 1 if this instance takes writes.}
     - position: {usage: GAUGE, description: Bytes of the log that this instance has received.}
     - timeline: {usage: GAUGE, description: The timeline of that position.}
     - connected: {usage: GAUGE, description: 1 if this instance streams from its source.}
     - age: {usage: GAUGE, description: Seconds since this instance last had all writes of its source.}
+    - log_start: {usage: GAUGE, description: The position before which this primary has removed its log.}
+    - flushed: {usage: GAUGE, description: The end of the log of this primary.}
+    - synchronous_set: {usage: GAUGE, description: The epoch of the synchronous set that this instance uses.}
+    - commits_wait: {usage: GAUGE, description: 1 if no follower of the synchronous set is connected to this primary.}
+    - sealed: {usage: GAUGE, description: The epoch of the failover for which this instance has stopped receiving.}
 ";
 
 fn clusters(spec: &WorkloadSpec) -> impl Iterator<Item = &Manifest> {
@@ -94,11 +114,35 @@ fn check(spec: &WorkloadSpec) -> Result<(), String> {
     if !cluster.object()["spec"]["replica"].is_null() {
         return Err(format!("sets `spec.replica` of {cluster}: leave it out"));
     }
+    if spec.data.as_ref().is_some_and(|data| data.has_quorum())
+        && let Some(remedy) = weakens_quorum(&cluster.object()["spec"])
+    {
+        return Err(format!("with `commit: Quorum` needs {cluster} {remedy}"));
+    }
     match spec.manifests.iter().find(|it| it.has_claims()) {
         Some(other) => Err(format!(
             "with driver 'CloudNativePG' does not copy the claims of {other}: move it to a workload with driver 'Volumes'"
         )),
         None => Ok(()),
+    }
+}
+
+/// The change that a `Cluster` needs so that no acknowledged commit escapes the synchronous set.
+fn weakens_quorum(cluster: &Json) -> Option<&'static str> {
+    let settings = &cluster["postgresql"];
+    let waits = settings["parameters"]["synchronous_commit"].as_str();
+    if cluster["instances"].as_u64() > Some(1) {
+        Some(
+            "with `instances: 1`: a failover inside one cluster could start an instance that lacks acknowledged writes",
+        )
+    } else if !settings["synchronous"].is_null() || cluster["maxSyncReplicas"].as_u64() > Some(0) {
+        Some(
+            "without `postgresql.synchronous` and `maxSyncReplicas`: Hanse sets the synchronous standbys",
+        )
+    } else if waits.is_some_and(|level| !["on", "remote_apply"].contains(&level)) {
+        Some("with the parameter `synchronous_commit` absent, 'on' or 'remote_apply'")
+    } else {
+        None
     }
 }
 
@@ -139,13 +183,49 @@ fn patch(manifest: &Manifest, cluster: &mut Value, site: &Site<'_>) {
         spec["bootstrap"] = json!({"initdb": {}});
     }
     shorten_waits(spec);
+    certify_endpoint(spec, site);
+}
+
+/// Adds the name of the Service that leads to the primary to the server's certificate, unless the author brings that certificate.
+fn certify_endpoint(spec: &mut Value, site: &Site<'_>) {
+    let certificates = object_at(spec, &["certificates"]);
+    let (name, _) = endpoint(site.spec, site.key);
+    let mut written = certificates["serverAltDNSNames"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    if certificates["serverTLSSecret"].is_null() && written.all(|written| *written != name) {
+        prepend(certificates, "serverAltDNSNames", json!(name));
+    }
 }
 
 /// A primary that has had data can only be cloned, so a `Cluster` that is made again never starts empty.
-pub(super) fn obey(object: &mut Value, orders: Orders) {
-    let is_cluster = object["spec"]["replica"]["source"] == SOURCE;
-    if is_cluster && orders.expects_data {
+pub(super) fn obey(object: &mut Value, orders: &Orders) {
+    if object["spec"]["replica"]["source"] != SOURCE {
+        return;
+    }
+    if orders.expects_data {
         object["spec"]["bootstrap"] = first_copy(&object["spec"]["bootstrap"]);
+    }
+    if let Some(quorum) = &orders.quorum {
+        obey_quorum(&mut object["spec"], quorum);
+    }
+}
+
+/// Each role gets the synchronous set, so that a promoted follower acknowledges no commit alone. No connection has the first name: it tells
+/// which set the server uses, and lets commits wait while the set is empty. A sealed follower dials a socket that does not exist.
+fn obey_quorum(spec: &mut Value, quorum: &QuorumOrders) {
+    let mut names = vec![format!("hanse_set_{}", quorum.epoch.0)];
+    names.extend(quorum.names.iter().cloned());
+    // An override is not checked.
+    spec["instances"] = json!(1);
+    object_at(spec, &["postgresql"])["synchronous"] = json!({
+        "method": "any", "number": 1, "standbyNamesPre": names, "maxStandbyNamesFromCluster": 0, "dataDurability": "required",
+    });
+    let source = &mut spec["externalClusters"][0]["connectionParameters"];
+    source["application_name"] = json!(quorum.own_name);
+    if quorum.is_sealed {
+        source["host"] = json!(format!("/hanse-sealed-{}", quorum.epoch.0));
     }
 }
 

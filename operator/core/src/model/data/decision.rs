@@ -1,9 +1,10 @@
 //! The decisions about data that only its owner may make, from the request to the orders of a host.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::QuorumOrders;
 use crate::id::{Epoch, MemberName};
 
 /// A decision, bound to the state that its user saw. Its JSON is the value of the annotation `hanse.dev/data-request`.
@@ -29,6 +30,22 @@ pub enum DataDecision {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         after_ms: Option<u64>,
     },
+    /// A follower starts with an older copy from its store.
+    Rewind {
+        /// `status.data.epoch`.
+        epoch: Epoch,
+        /// The follower.
+        member: MemberName,
+        /// The time of that copy, in seconds since 1970.
+        as_of: u64,
+    },
+    /// A resync for `data.rejoin`, in which a mover first saves its files.
+    Rejoin {
+        /// The `epoch` of that copy in `status.data.copies`.
+        epoch: Epoch,
+        /// The standby.
+        member: MemberName,
+    },
     /// The data in a standby is replaced by the primary's.
     Resync {
         /// The `epoch` of that copy in `status.data.copies`.
@@ -49,8 +66,25 @@ pub struct Consents {
     /// The followers whose files the next copy may replace, each with the entry that allowed it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) discard: BTreeMap<MemberName, Epoch>,
+    /// The followers in `discard` that first save their files as an older copy.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) save: BTreeSet<MemberName>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) choice: Option<Choice>,
+    /// The older copy that the source starts with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rewind: Option<Rewind>,
+}
+
+/// The order to restore an older copy before the application starts, once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Rewind {
+    /// The entry that promoted the member with that copy.
+    pub(crate) epoch: Epoch,
+    /// The time of the copy, in seconds since 1970.
+    pub(crate) as_of: u64,
 }
 
 /// The owner's choice of the next primary.
@@ -64,10 +98,13 @@ pub(crate) struct Choice {
     pub(crate) member: Option<MemberName>,
     pub(crate) accepts_loss: bool,
     pub(crate) after_ms: Option<u64>,
+    /// The time of the older copy to start with, in seconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) older: Option<u64>,
 }
 
 /// The consents as one host receives them.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
 pub struct Orders {
@@ -80,4 +117,13 @@ pub struct Orders {
     /// The entry that lets the next copy replace the files of this follower, once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub discard: Option<Epoch>,
+    /// Whether the follower first saves these files as an older copy.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub saves: bool,
+    /// The older copy that this primary starts with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rewind: Option<Box<Rewind>>,
+    /// The synchronous set of `data.commit: Quorum`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quorum: Option<Box<QuorumOrders>>,
 }

@@ -81,6 +81,8 @@ pub struct Probe {
     pub diverged: Option<&'static str>,
     /// 1 while the copy lacks a file that kept changing.
     pub busy: Option<&'static str>,
+    /// The prefix of the gauges of a [`super::LogSample`].
+    pub log: Option<&'static str>,
 }
 
 /// A workload in one member.
@@ -172,14 +174,14 @@ impl WorkloadSpec {
 impl Site<'_> {
     /// The workload's manifests for this role, and the manifests that the driver adds.
     pub fn render(&self, driver: &Driver) -> Result<(Vec<Manifest>, Vec<Manifest>), SpecError> {
-        self.render_under(driver, Orders::default())
+        self.render_under(driver, &Orders::default())
     }
 
     /// The same under the ledger's orders for this member.
     pub fn render_under(
         &self,
         driver: &Driver,
-        orders: Orders,
+        orders: &Orders,
     ) -> Result<(Vec<Manifest>, Vec<Manifest>), SpecError> {
         let obey = |mut object: Value| {
             if let Some(data) = &self.spec.data {

@@ -4,7 +4,9 @@
 use serde_json::{Value, json};
 
 use super::driver::{DATA_LABEL, Site, object_at, object_name, prepend};
-use crate::workload::{GroupKind, has_pods_to_spare};
+use crate::workload::{
+    Consistency, GroupKind, PAUSED_ANNOTATION, STORE_VOLUME, has_pods_to_spare, is_paused,
+};
 
 /// The label of the mover and of the pods that mount claims, with the workload's id. The first of these pods chooses the node.
 pub const DATA_NODE_LABEL: &str = "hanse.dev/data-node";
@@ -13,7 +15,7 @@ pub(super) const NODE: &str = "kubernetes.io/hostname";
 pub(super) const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
 /// The name of the init container, and of its volume for the mover's store.
-const GUARD: &str = "hanse-data";
+const GUARD: &str = STORE_VOLUME;
 
 /// The term that keeps a pod beside the pods with `label`.
 pub(super) fn beside(label: &str, id: &str) -> Value {
@@ -37,6 +39,9 @@ pub(super) fn add(object: &mut Value, pointer: &str, site: &Site<'_>, security: 
     };
     let id = site.key.id();
     object_at(template, &["metadata", "labels"])[DATA_NODE_LABEL] = json!(id);
+    if site.spec.data.as_ref().map(|data| data.consistency) == Some(Consistency::Paused) {
+        object_at(template, &["metadata", "annotations"])[PAUSED_ANNOTATION] = json!("true");
+    }
     let pod = object_at(template, &["spec"]);
     for volume in pod["volumes"].as_array().into_iter().flatten() {
         if !volume["persistentVolumeClaim"].is_null() && !claims.contains(&volume["name"]) {
@@ -69,6 +74,9 @@ pub fn with_running_guard(wanted: &Value, live: &Value) -> Option<Value> {
     let (current, running) = (guard_of(wanted.pointer(pointer)?)?, live.pointer(pointer)?);
     let running = guard_of(running);
     if !has_pods_to_spare(live) || running.is_some_and(|old| old["image"] == current["image"]) {
+        return None;
+    }
+    if running.is_none() && is_paused(wanted, pointer) {
         return None;
     }
     let mut kept = wanted.clone();

@@ -1,8 +1,8 @@
-//! Reads the metrics of a driver's pod.
+//! Reads the metrics of a driver's pod, and the facts that they prove.
 
 use std::time::Duration;
 
-use super::Probe;
+use super::{Duty, LogPosition, MAX_OLDER_COPIES, OlderCopy, Probe, QuorumOrders};
 use crate::id::Epoch;
 
 /// The longest problem, in characters.
@@ -29,6 +29,26 @@ pub struct Sample {
     pub refuses_primary: bool,
     /// Whether its last copy lacks a file that kept changing.
     pub is_busy: bool,
+    /// The state of a database's log.
+    pub log: LogSample,
+    /// The older copies in a mover's store.
+    pub older: Vec<OlderCopy>,
+}
+
+/// The gauges of a database about its log and its synchronous set.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogSample {
+    /// The position before which the log is removed.
+    pub start: u64,
+    /// Whether commits wait for a follower, and no follower of the set is connected.
+    pub commits_wait: bool,
+    /// The end of a primary's log.
+    flushed: u64,
+    /// The epoch of the synchronous set that it uses.
+    set: Option<Epoch>,
+    /// The epoch of the seal for which it has stopped receiving.
+    sealed: Option<Epoch>,
 }
 
 impl Probe {
@@ -39,7 +59,16 @@ impl Probe {
         // A position is exact as a float up to 2^53, and `Duration` converts without a cast.
         let duration = |name: &str| Duration::try_from_secs_f64(number(name)?).ok();
         let whole = |name: Option<&str>| Some(duration(name?)?.as_secs());
+        let of_log = |name: &str| whole(Some(&format!("{}{name}", self.log?)));
         Sample {
+            log: LogSample {
+                start: of_log("log_start").unwrap_or(0),
+                commits_wait: of_log("commits_wait") == Some(1),
+                flushed: of_log("flushed").unwrap_or(0),
+                set: of_log("synchronous_set").map(Epoch),
+                sealed: of_log("sealed").map(Epoch),
+            },
+            older: older_copies(metrics),
             age: duration(self.age),
             position: whole(self.position).unwrap_or(0),
             timeline: whole(self.timeline).unwrap_or(0),
@@ -53,6 +82,40 @@ impl Probe {
                 .and_then(|name| message(series(metrics, name)?)),
         }
     }
+}
+
+impl QuorumOrders {
+    /// The position to attest, if two samples in a row prove this member's duty. The processes of a database load a new setting one after
+    /// the other, so the first sample with that setting proves nothing.
+    #[must_use]
+    pub fn attestation(&self, earlier: &Sample, latest: &Sample) -> Option<LogPosition> {
+        self.proven_by(earlier)?;
+        self.proven_by(latest)
+    }
+
+    fn proven_by(&self, sample: &Sample) -> Option<LogPosition> {
+        let at = |offset| LogPosition {
+            timeline: sample.timeline,
+            offset,
+        };
+        let (log, received) = (&sample.log, at(sample.position));
+        let streams = sample.is_writable == Some(false) && !sample.is_disconnected;
+        match self.duty? {
+            Duty::Join => (streams && sample.age.is_some()).then_some(received),
+            Duty::Reach(mark) => (streams && received >= mark).then_some(received),
+            Duty::Confirm => (sample.is_writable == Some(true) && log.set == Some(self.epoch))
+                .then(|| at(log.flushed)),
+            Duty::Seal => (log.sealed == Some(self.epoch)).then_some(received),
+        }
+    }
+}
+
+/// A mover lists its older copies in comments, because a series for each copy would fill a Prometheus.
+fn older_copies(metrics: &str) -> Vec<OlderCopy> {
+    let listed = metrics.lines();
+    let listed = listed.filter_map(|line| line.strip_prefix("# KEPT "));
+    let copies = listed.filter_map(|copy| serde_json::from_str(copy).ok());
+    copies.take(MAX_OLDER_COPIES).collect()
 }
 
 /// The labels and the value of the first series with this name.

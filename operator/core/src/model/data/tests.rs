@@ -1,3 +1,5 @@
+mod settings;
+
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -41,10 +43,10 @@ fn database(fields: &Value) -> WorkloadSpec {
 
 /// The patched manifest, then the added manifests.
 fn render(spec: &WorkloadSpec, role: Role) -> Vec<Value> {
-    render_under(spec, role, Orders::default())
+    render_under(spec, role, &Orders::default())
 }
 
-fn render_under(spec: &WorkloadSpec, role: Role, orders: Orders) -> Vec<Value> {
+fn render_under(spec: &WorkloadSpec, role: Role, orders: &Orders) -> Vec<Value> {
     let site = Site {
         key: &"acme/shop/web".parse().unwrap(),
         spec,
@@ -226,7 +228,7 @@ fn a_database_that_has_had_data_is_never_initialized_again() {
     };
     let spec = database(&json!({"bootstrap": {"initdb": {"database": "app"}}}));
     assert_eq!(
-        render_under(&spec, Role::Primary, expects_data)[0]["spec"]["bootstrap"],
+        render_under(&spec, Role::Primary, &expects_data)[0]["spec"]["bootstrap"],
         json!({"pg_basebackup": {"source": "hanse-first-copy", "database": "app"}})
     );
 }

@@ -12,8 +12,8 @@ use crate::{
     id::WorkloadKey,
     json::Json,
     workload::{
-        LAST_PASSIVE_WAVE, Manifest, STOP_ANNOTATION, TEMPLATE_CLAIM_ANNOTATION, WAVE_ANNOTATION,
-        WorkloadSpec, fence_users, references,
+        Consistency, DataRules, LAST_PASSIVE_WAVE, Manifest, Retention, STOP_ANNOTATION,
+        TEMPLATE_CLAIM_ANNOTATION, WAVE_ANNOTATION, WorkloadSpec, fence_users, references,
     },
 };
 
@@ -39,6 +39,7 @@ pub(super) static DRIVER: Driver = Driver {
         connected: None,
         diverged: Some("hanse_copy_diverged"),
         busy: Some("hanse_copy_busy"),
+        log: None,
     },
     consistency: "Live",
 };
@@ -124,6 +125,18 @@ fn check(spec: &WorkloadSpec) -> Result<(), String> {
             "starts its mover in wave {MOVER_WAVE}: give {early} a later wave"
         ));
     }
+    let is_paused = spec
+        .data
+        .as_ref()
+        .is_some_and(|data| data.consistency == Consistency::Paused);
+    let mut unfenced = application_pods(spec).filter(|(manifest, _)| {
+        manifest.object()["metadata"]["annotations"][STOP_ANNOTATION] == "None"
+    });
+    if let Some((manifest, _)) = unfenced.next().filter(|_| is_paused) {
+        return Err(format!(
+            "cannot pause {manifest}, which has no fence: remove its annotation '{STOP_ANNOTATION}'"
+        ));
+    }
     let mut mounted = spec.manifests.iter().flat_map(|it| references(it.object()));
     match mounted.find(|id| id.group_kind.is_volume() && claims.iter().all(|it| it.name != id.name))
     {
@@ -155,27 +168,46 @@ fn patch(manifest: &Manifest, object: &mut Value, site: &Site<'_>) {
     }
 }
 
-/// Puts the orders into the mover's Secret, so that the end of a consent restarts no pod. A `resync` does restart the mover: a running
-/// pod would get the Secret a minute late.
-pub(super) fn obey(object: &mut Value, site: &Site<'_>, orders: Orders) {
+/// Puts the orders and the settings into the mover's Secret, so that their change restarts no pod. A running pod gets the Secret a minute
+/// late, so a `resync` restarts the mover, and a `rewind` is part of its pod.
+pub(super) fn obey(object: &mut Value, site: &Site<'_>, orders: &Orders) {
     if object["metadata"]["name"] != object_name(site.key) {
         return;
     }
     let discard = orders.discard.map(|epoch| epoch.0.to_string());
     if object["kind"] == "Secret" {
-        for (key, value) in [
+        let consents = [
             ("adopt", orders.adopt.map(|epoch| epoch.0.to_string())),
             ("expect", orders.expects_data.then(|| "true".to_owned())),
+            ("save", discard.clone().filter(|_| orders.saves)),
             ("discard", discard),
-        ] {
+        ];
+        let settings = site.spec.data.as_deref().into_iter().flat_map(settings);
+        for (key, value) in consents.into_iter().chain(settings) {
             if let Some(value) = value {
                 object_at(object, &["stringData"])[key] = json!(value);
             }
         }
-    } else if let Some(epoch) = discard.filter(|_| object["kind"] == "Deployment") {
-        let annotations = object_at(object, &["spec", "template", "metadata", "annotations"]);
-        annotations["hanse.dev/resync"] = json!(epoch);
+    } else if object["kind"] == "Deployment" {
+        let pod = &mut object["spec"]["template"];
+        if let Some(epoch) = discard {
+            object_at(pod, &["metadata", "annotations"])["hanse.dev/resync"] = json!(epoch);
+        }
+        if let Some(rewind) = &orders.rewind {
+            let order = format!("{} {}", rewind.epoch.0, rewind.as_of);
+            pod["spec"]["containers"][0]["env"] =
+                json!([{"name": "HANSE_MOVER_REWIND", "value": order}]);
+        }
     }
+}
+
+fn settings(rules: &DataRules) -> [(&'static str, Option<String>); 2] {
+    let pauses = rules.consistency == Consistency::Paused;
+    let keeps = rules.keep != Retention::default();
+    [
+        ("pause", pauses.then(|| "true".to_owned())),
+        ("keep", keeps.then(|| json!(rules.keep).to_string())),
+    ]
 }
 
 fn add(site: &Site<'_>) -> Vec<Value> {

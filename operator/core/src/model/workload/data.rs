@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Manifest, Mode, SpecError, WorkloadSpec};
+use super::{Manifest, Mode, SpecError, WorkloadSpec, is_default};
 use crate::id::{Epoch, MemberName};
 
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(1);
@@ -20,8 +20,15 @@ const LONGEST: Duration = Duration::from_hours(24 * 7);
 /// The most entries of `resync`; the CRD states the same bound.
 const MAX_RESYNCS: usize = 32;
 
+/// The bounds of `keep.last`, `keep.hourly` and `keep.daily`; the CRD states the same bounds.
+const MAX_KEPT: Retention = Retention {
+    last: 16,
+    hourly: 48,
+    daily: 31,
+};
+
 /// How data is copied. Its JSON is the JSON that users write.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DataRules {
     /// The mechanism.
@@ -38,12 +45,70 @@ pub struct DataRules {
     /// The copies to delete and make again, each with its epoch.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub resync: BTreeMap<MemberName, Epoch>,
+    /// When a database acknowledges a commit.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub commit: Commit,
+    /// Whether a diverged copy follows again without a command. The default depends on `commit`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejoin: Option<Rejoin>,
+    /// How volumes are read.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub consistency: Consistency,
+    /// The older copies of volumes that each follower keeps.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub keep: Retention,
+}
+
+/// When a database acknowledges a commit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Commit {
+    /// Once the primary has stored it.
+    #[default]
+    Local,
+    /// Once a follower has stored it too.
+    Quorum,
+}
+
+/// How a diverged copy follows again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Rejoin {
+    /// By `kubectl hanse resync`.
+    Manual,
+    /// By itself, if that destroys no acknowledged write.
+    Automatic,
+}
+
+/// How volumes are read.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Consistency {
+    /// File by file, while the application writes.
+    #[default]
+    Live,
+    /// At one moment, for which the fences stop the application's processes.
+    Paused,
+}
+
+/// The numbers of older copies to keep.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Retention {
+    /// The copies just before the current copy.
+    pub last: u32,
+    /// The hours whose last copy is kept.
+    pub hourly: u32,
+    /// The days whose last copy is kept.
+    pub daily: u32,
 }
 
 /// A mechanism that copies data.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DataDriver {
     /// Hanse's mover copies the files of all claims.
+    #[default]
     Volumes,
     /// The operator of that name streams the log of `PostgreSQL`.
     CloudNativePG,
@@ -63,6 +128,50 @@ impl DataRules {
     #[must_use]
     pub fn max_loss(&self) -> Duration {
         parsed(self.max_loss.as_deref()).unwrap_or_else(|| DEFAULT_MAX_LOSS + 3 * self.interval())
+    }
+
+    /// Whether a commit waits for a follower.
+    #[must_use]
+    pub fn has_quorum(&self) -> bool {
+        self.commit == Commit::Quorum
+    }
+
+    /// Whether a diverged copy follows again without a command. With a quorum it has to, because commits need a follower.
+    #[must_use]
+    pub fn rejoins(&self) -> bool {
+        self.rejoin
+            .map_or_else(|| self.has_quorum(), |rejoin| rejoin == Rejoin::Automatic)
+    }
+
+    /// Whether it has a field that only level 4 knows.
+    pub(crate) fn needs_safe_data(&self) -> bool {
+        self.has_quorum()
+            || self.rejoin.is_some()
+            || self.consistency != Consistency::Live
+            || !is_default(&self.keep)
+    }
+
+    /// The field that its driver does not support, with the values that it does support.
+    fn unsupported(&self) -> Option<(&'static str, &'static str)> {
+        match self.driver {
+            DataDriver::Volumes if self.has_quorum() => Some((
+                "data.commit",
+                "'Local': volumes are copied at an interval, and only a database can wait for a follower",
+            )),
+            DataDriver::Volumes => None,
+            DataDriver::CloudNativePG if self.consistency != Consistency::Live => Some((
+                "data.consistency",
+                "absent: each copy of this driver is consistent",
+            )),
+            DataDriver::CloudNativePG if !is_default(&self.keep) => Some((
+                "data.keep",
+                "absent: use the `backup` of the Cluster for older states of a database",
+            )),
+            DataDriver::CloudNativePG => (self.rejoins() && !self.has_quorum()).then_some((
+                "data.rejoin",
+                "'Manual' without `data.commit: Quorum`: a new clone would delete acknowledged writes",
+            )),
+        }
     }
 
     fn check(&self) -> Result<(), SpecError> {
@@ -86,6 +195,17 @@ impl DataRules {
         }
         if self.resync.len() > MAX_RESYNCS {
             return out_of_range("data.resync", "at most 32 members");
+        }
+        if let Some((field, expected)) = self.unsupported() {
+            return out_of_range(field, expected);
+        }
+        let Retention {
+            last,
+            hourly,
+            daily,
+        } = self.keep;
+        if last > MAX_KEPT.last || hourly > MAX_KEPT.hourly || daily > MAX_KEPT.daily {
+            return out_of_range("data.keep", "at most 16 `last`, 48 `hourly` and 31 `daily`");
         }
         Ok(())
     }
@@ -124,6 +244,11 @@ impl WorkloadSpec {
         if self.preemptible {
             return Err(SpecError::Data(
                 "excludes `preemptible`: a primary leaves only with its data".to_owned(),
+            ));
+        }
+        if data.consistency == Consistency::Paused && !self.has_fences() {
+            return Err(SpecError::Data(
+                "with `consistency: Paused` needs `failover.fencing: Sidecar`: the fence pauses the processes".to_owned(),
             ));
         }
         (data.driver.declaration().check)(self).map_err(SpecError::Data)

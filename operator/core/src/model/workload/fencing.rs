@@ -13,6 +13,12 @@ const CONTAINER: &str = "hanse-fence";
 
 const ROOT: u64 = 0;
 
+/// The annotation of a pod whose fences pause it for each copy of its volumes.
+pub(crate) const PAUSED_ANNOTATION: &str = "hanse.dev/paused-for-copies";
+
+/// The volume of such a pod in which the mover asks for a pause.
+pub(crate) const STORE_VOLUME: &str = "hanse-data";
+
 /// The component that stops a `Single` copy when its member's lease ends.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FencedBy {
@@ -111,9 +117,11 @@ impl Manifest {
         if self.stop().ok().flatten() == Some(Stop::Nothing) {
             return;
         }
-        let pod = self.group_kind().pod_pointer();
-        let pod = pod.and_then(|pointer| object.pointer_mut(pointer));
-        let Some(pod) = pod.and_then(Value::as_object_mut) else {
+        let Some(pointer) = self.group_kind().pod_pointer() else {
+            return;
+        };
+        let is_paused = is_paused(object, pointer);
+        let Some(pod) = object.pointer_mut(pointer).and_then(Value::as_object_mut) else {
             return;
         };
         let grace = self.grace_seconds().min(most_grace);
@@ -123,12 +131,29 @@ impl Manifest {
             if !first.is_empty() {
                 of_user["name"] = json!(format!("{CONTAINER}-{user}"));
             }
+            if is_paused {
+                mount_store(&mut of_user);
+            }
             first.push(of_user);
         }
         pod.insert("shareProcessNamespace".into(), json!(true));
         let containers = pod.entry("initContainers").or_insert(Value::Null);
         first.extend(containers.as_array().cloned().unwrap_or_default());
         *containers = Value::Array(first);
+    }
+}
+
+/// Whether the mover pauses the pods of `object`, whose specification is at `pointer`.
+pub(crate) fn is_paused(object: &Value, pointer: &str) -> bool {
+    let template = object.pointer(pointer.strip_suffix("/spec").unwrap_or_default());
+    template.is_some_and(|pod| pod["metadata"]["annotations"][PAUSED_ANNOTATION] == "true")
+}
+
+fn mount_store(fence: &mut Value) {
+    fence["volumeMounts"] =
+        json!([{"name": STORE_VOLUME, "mountPath": "/store", "readOnly": true}]);
+    if let Some(variables) = fence["env"].as_array_mut() {
+        variables.push(json!({"name": "HANSE_FENCE_STORE", "value": "/store"}));
     }
 }
 

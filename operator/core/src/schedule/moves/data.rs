@@ -1,5 +1,7 @@
 //! Chooses the primary and the followers of a workload with `spec.data`. A primary moves only to a member that has its data.
 
+mod quorum;
+
 use std::{cmp::Reverse, time::Duration};
 
 use super::{
@@ -8,7 +10,7 @@ use super::{
 };
 use crate::{
     command::PlacementChange,
-    data::{Choice, CopyReport, Lineage, Role, lost_writes},
+    data::{Choice, CopyReport, KeptFor, Lineage, Role, lost_writes},
     grant::consent,
     id::MemberName,
     jurisdiction::allows,
@@ -20,7 +22,7 @@ use crate::{
         eligible::{endpoints::grants_gateway, filter::DRAINED},
         share::ranking,
     },
-    workload::DataRules,
+    workload::{DataDriver, DataRules},
 };
 
 /// The exclusions that forbid no copy in a member, and usually pass.
@@ -43,9 +45,14 @@ pub(crate) fn primary(context: &WorkloadContext<'_>, rules: &DataRules) -> Selec
     }
     let is_standby = context.is_standby(source);
     match context.view.holds_lease(source) {
-        true if is_placed => demote(context, lineage, rules),
+        true if is_placed => demote(context, lineage),
         true if is_standby => hand_over(context, source),
-        true | false => fail_over(context, lineage, rules),
+        true | false => match &lineage.quorum {
+            Some(set) if !context.view.state.field_accepts_loss(context.key) => {
+                quorum::fail_over(context, source, set)
+            }
+            Some(_) | None => fail_over(context, lineage, rules),
+        },
     }
 }
 
@@ -71,7 +78,7 @@ fn start(context: &WorkloadContext<'_>, member: &MemberName, reason: Reason) -> 
 }
 
 /// Stops a primary that has to leave its member, if it can serve a follower that is ready to take over.
-fn demote(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -> Selection {
+fn demote(context: &WorkloadContext<'_>, lineage: &Lineage) -> Selection {
     let (source, successors) = (&lineage.source, successors(context));
     let accepts = accepts_specification(context, source);
     if accepts == Some(true) && takers(context).iter().any(|(_, copy)| copy.keeps_up()) {
@@ -89,13 +96,14 @@ fn demote(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -
         how_to_accept(context, after_ms)
     );
     let member = source.clone();
-    let removal =
-        (accepts_loss(context, lineage, rules) && successor(context).is_some()).then(|| {
-            (
-                source.clone(),
-                Desired::stop(Reason::DataLost { member, after_ms }),
-            )
-        });
+    let removal = (context.view.state.field_accepts_loss(context.key)
+        && successor(context).is_some())
+    .then(|| {
+        (
+            source.clone(),
+            Desired::stop(Reason::DataLost { member, after_ms }),
+        )
+    });
     (removal.into_iter().collect(), Some(waits))
 }
 
@@ -157,7 +165,15 @@ fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) 
     let Some(chosen) = choice.member.as_ref().or_else(|| successor(context)) else {
         return (DesiredShares::new(), Some(reasons::no_host(context)));
     };
-    let as_of_ms = copy_in(context, chosen).and_then(|copy| copy.as_of_ms);
+    let copy = copy_in(context, chosen).unwrap_or_default();
+    let as_of_ms = match choice.older {
+        // Once the source has stopped, only a start ends the outage. The mover then names a copy that is gone.
+        Some(_) if !context.placed.contains_key(source) => choice.after_ms,
+        Some(as_of) => choice
+            .after_ms
+            .filter(|_| copy.older.iter().any(|older| older.as_of == as_of)),
+        None => copy.as_of_ms,
+    };
     let is_diverged = context.view.state.role(context.key, chosen) == Some(Role::Diverged);
     let obstacle = if !can_take_over(context, chosen) {
         Some("is cordoned, tainted, silent or full")
@@ -210,7 +226,7 @@ fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules
     let after_ms = newest.and_then(|(_, copy)| copy.as_of_ms);
     let lost_ms = context.view.state.source_lost_ms(lineage);
     let lag = after_ms.map(|it| Duration::from_millis(lost_ms.saturating_sub(it)));
-    let is_accepted = accepts_loss(context, lineage, rules);
+    let is_accepted = context.view.state.field_accepts_loss(context.key);
     if !is_accepted && lag.is_none_or(|lag| lag > rules.max_loss()) {
         let copy = match newest.zip(lag) {
             Some(((name, _), lag)) => {
@@ -254,6 +270,9 @@ pub(crate) fn follower_rows(
         .filter(|name| context.may_host(name) && !has_diverged(context, name))
         .collect();
     let missing = wanted.saturating_sub(usable.len());
+    if let Some(relay) = quorum::relay(context) {
+        return (vec![relay], missing > 0);
+    }
     let Some(primary) = context
         .placed
         .keys()
@@ -274,14 +293,18 @@ pub(crate) fn follower_rows(
         .filter(|name| {
             forbids_copy(context, name)
                 || context.verdicts.refusing.contains_key(*name)
-                || kept.is_some_and(|kept| !kept.contains(name)) && !has_diverged(context, name)
+                || kept.is_some_and(|kept| !kept.contains(name))
+                    && !has_diverged(context, name)
+                    && !has_saved_files(context, name)
         });
     let mut rows: Vec<_> = surplus
         .filter_map(|name| standby::row(context, name, false))
         .collect();
     // A first copy from a primary that does not answer yet would fail, and be retried slowly.
-    let is_serving =
-        context.view.is_reported_ready(context.key, primary) && has_gateway(context, primary);
+    // An application may need a commit to become ready, and a commit may need a follower.
+    let answers = context.view.is_reported_ready(context.key, primary)
+        || report_of(context, primary).is_some_and(|own| own.commits_wait);
+    let is_serving = answers && has_gateway(context, primary);
     if missing > 0 && is_serving {
         let is_new =
             |name: &MemberName| !context.is_standby(name) && could_hold_copy(context, name);
@@ -317,11 +340,6 @@ fn accepts_specification(context: &WorkloadContext<'_>, primary: &MemberName) ->
         .zip(context.placed.get(primary))?;
     let is_current = report.is_about(row.epoch, context.workload.generation);
     is_current.then_some(report.phase != PlacementPhase::Refused)
-}
-
-fn accepts_loss(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -> bool {
-    let source = context.view.member(&lineage.source);
-    source.is_some_and(|it| rules.accept_loss == Some(lineage.epoch_under(it.lease.epoch())))
 }
 
 fn how_to_accept(context: &WorkloadContext<'_>, after_ms: Option<u64>) -> String {
@@ -398,6 +416,27 @@ fn has_diverged(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     let source = lineage.filter(|lineage| context.placed.contains_key(&lineage.source));
     let source = source.and_then(|lineage| report_of(context, &lineage.source));
     report_of(context, name).is_some_and(|copy| copy.has_diverged(source.as_ref()))
+}
+
+/// Whether a follower has, or is about to save, files that a rejoin or a rewind replaces. No other member may have them.
+fn has_saved_files(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    let lineage = context.view.state.lineage(context.key);
+    let has_order = lineage.is_some_and(|lineage| lineage.consents.save.contains(name));
+    let may_have_saved = context
+        .workload
+        .spec
+        .data
+        .as_ref()
+        .is_some_and(|rules| rules.driver == DataDriver::Volumes && rules.rejoins());
+    match copy_in(context, name) {
+        Some(copy) => {
+            copy.older
+                .iter()
+                .any(|older| older.reason == KeptFor::Replaced)
+                || has_order && !copy.is_current
+        }
+        None => has_order || may_have_saved && context.view.holds_lease(name),
+    }
 }
 
 /// The complete copy that a follower reports.

@@ -1,6 +1,7 @@
 //! `spec.data`: the primary moves only to a member that has its data.
 
 mod decisions;
+mod quorum;
 
 use proptest::prelude::*;
 
@@ -33,8 +34,7 @@ fn spec() -> WorkloadSpec {
         driver: DataDriver::Volumes,
         interval: Some("5s".into()),
         max_loss: Some("30s".into()),
-        accept_loss: None,
-        resync: BTreeMap::new(),
+        ..DataRules::default()
     }));
     spec
 }

@@ -10,6 +10,7 @@ fn target(driver: DataDriver, role: Role) -> Target {
         namespace: String::new(),
         selector: String::new(),
         max_loss: Duration::from_secs(30),
+        quorum: None,
     }
 }
 
@@ -112,4 +113,17 @@ async fn a_promoted_database_is_unwritable_until_it_says_otherwise() {
     );
     answer(true);
     assert_eq!(workloads.why_unwritable(&key, Epoch(2)), None);
+}
+
+#[tokio::test]
+async fn an_answer_without_gauges_leaves_the_position_of_a_promotion() {
+    let mut watched = Watched::new(target(DataDriver::CloudNativePG, Role::Primary));
+    let promoted = |position| Sample {
+        position,
+        timeline: 2,
+        ..Sample::default()
+    };
+    let samples = [promoted(900), Sample::default(), promoted(0)];
+    let positions = samples.map(|sample| poll(&mut watched, 1, sample).position);
+    assert_eq!(positions, [900, 900, 0]);
 }

@@ -84,6 +84,7 @@ impl Drill {
         let before = &self.before.state;
         self.world.state = before.clone();
         self.world.state.suppose_lost(&loss.members);
+        self.world.state.suppose_sealed(&loss.members);
         self.world.settle(soft.settled(soft.capacities));
         let after = self.world.outcome();
         let hosted = loss

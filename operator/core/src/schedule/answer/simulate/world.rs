@@ -115,6 +115,7 @@ impl World {
             return Err(SimulateError::NobodyLost { domain, name });
         }
         self.state.suppose_lost(&lost);
+        self.state.suppose_sealed(&lost);
         Ok(())
     }
 

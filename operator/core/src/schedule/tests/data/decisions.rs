@@ -260,3 +260,78 @@ fn a_workload_that_is_created_again_starts_where_its_claims_were_kept() {
         Some(Epoch(federation.index))
     );
 }
+
+#[test]
+fn a_rewind_stops_the_primary_only_while_the_follower_reports_that_copy() {
+    let mut federation = Federation::with_followers();
+    federation.copy("acme-2", 1);
+    let as_of = NOW_MS / 1_000 - 3_600;
+    let rewind = |federation: &mut Federation, member| {
+        federation.decide(DataDecision::Rewind {
+            epoch: federation.loss_epoch(),
+            member: name(member),
+            as_of,
+        })
+    };
+    assert!(
+        rewind(&mut federation, "acme-1")
+            .unwrap()
+            .contains("is no follower")
+    );
+    assert_eq!(rewind(&mut federation, "acme-2"), None);
+    assert_eq!(federation.step(), "");
+    let older = json!([{"asOf": as_of, "files": 3, "reason": "Schedule"}]);
+    federation.amend("acme-2", |copy| {
+        copy.older = serde_json::from_value(older).unwrap();
+    });
+    assert!(federation.step().starts_with("acme-1 - "));
+    federation.in_ledger(State::suppose_removed);
+    assert!(
+        federation
+            .step()
+            .contains("writes after 2026-12-18T11:00:00Z may be lost")
+    );
+    let order = |federation: &Federation, member| {
+        federation
+            .state
+            .orders(&key(), &name(member))
+            .rewind
+            .map(|order| order.as_of)
+    };
+    assert_eq!(
+        [order(&federation, "acme-2"), order(&federation, "acme-3")],
+        [Some(as_of), None]
+    );
+    assert_eq!(federation.promote("acme-2", None), None);
+    assert_eq!(order(&federation, "acme-2"), None);
+}
+
+#[test]
+fn a_surplus_follower_stays_while_it_has_the_files_that_a_rejoin_replaces() {
+    let mut federation = Federation::with_followers();
+    federation.copy("acme-2", 1);
+    let epoch = *federation
+        .state
+        .prepared
+        .get(&key(), &name("acme-3"))
+        .unwrap();
+    let member = name("acme-3");
+    assert_eq!(
+        federation.decide(DataDecision::Rejoin { epoch, member }),
+        None
+    );
+    assert!(federation.state.orders(&key(), &name("acme-3")).saves);
+    let mut spec = spec();
+    spec.failover.standby = 1;
+    federation.in_ledger(|state| state.suppose_put(name("acme-1"), &key(), &spec).unwrap());
+    assert_eq!(federation.step(), "");
+    federation.copy("acme-3", 1);
+    let older =
+        serde_json::from_value(json!([{"asOf": 5, "files": 3, "reason": "Replaced"}])).unwrap();
+    federation.amend("acme-3", |copy| copy.older = older);
+    assert_eq!(federation.step(), "");
+
+    assert_eq!(federation.resync("acme-3"), None);
+    assert!(!federation.state.orders(&key(), &name("acme-3")).saves);
+    assert!(federation.step().starts_with("acme-3 - "));
+}

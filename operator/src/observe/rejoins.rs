@@ -1,0 +1,125 @@
+//! `data.rejoin: Automatic`: proposes the resync that a user would otherwise ask for. Each cluster of the owner does so, and the ledger
+//! accepts the first proposal for the epoch of a copy.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use hanse_core::{
+    command::Command,
+    data::DataDecision,
+    id::{Epoch, MemberName, WorkloadKey},
+    slice::Slice,
+    state::Outcome,
+};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::info;
+
+use crate::uplink::Uplink;
+
+/// The time between two looks at all workloads, and the wait after a first rejection: a returned primary needs seconds to stop.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// The longest wait after a rejection. Each proposal is an entry of the ledger.
+const MAX_WAIT: Duration = Duration::from_mins(10);
+
+/// Two reports of different moments can make a healthy database look diverged, so that finding has to last this long.
+const REPORTED_FOR: Duration = Duration::from_secs(30);
+
+const DECIDED_WITHIN: Duration = Duration::from_secs(20);
+
+/// The copy in one member, in one role.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct DueCopy {
+    workload: WorkloadKey,
+    member: MemberName,
+    epoch: Epoch,
+    /// Whether only a comparison of two reports says that it cannot continue.
+    is_inferred: bool,
+}
+
+/// The last proposal for a copy, or the first look at it.
+#[derive(Clone, Copy)]
+struct Attempt {
+    at: Instant,
+    wait: Duration,
+}
+
+/// Proposes until it is dropped.
+pub(super) async fn run(uplink: &Uplink) {
+    let mut slices = uplink.slice();
+    let mut attempts = BTreeMap::new();
+    loop {
+        let slice = slices.borrow_and_update().clone();
+        let earlier = std::mem::take(&mut attempts);
+        for copy in slice.as_deref().map(due_copies).unwrap_or_default() {
+            let attempt = match earlier.get(&copy).copied() {
+                Some(last @ Attempt { at, wait }) if at.elapsed() < wait => last,
+                None if copy.is_inferred => Attempt {
+                    at: Instant::now(),
+                    wait: REPORTED_FOR,
+                },
+                last => {
+                    propose(uplink, &copy).await;
+                    Attempt {
+                        at: Instant::now(),
+                        wait: last.map_or(LOOK_EVERY, |last| (last.wait * 2).min(MAX_WAIT)),
+                    }
+                }
+            };
+            attempts.insert(copy, attempt);
+        }
+        sleep(LOOK_EVERY).await;
+        if attempts.is_empty() && slices.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+fn due_copies(slice: &Slice) -> Vec<DueCopy> {
+    let mut copies = Vec::new();
+    let workloads = slice.workloads.iter();
+    for (key, owned) in workloads.filter(|(_, owned)| owned.lineage.is_some() && !owned.removed) {
+        let is_recorded = |member| {
+            owned
+                .lineage
+                .as_ref()
+                .is_some_and(|lineage| lineage.diverged.contains(member))
+        };
+        let has_log = owned
+            .spec
+            .driver()
+            .is_some_and(|driver| driver.probe.position.is_some());
+        copies.extend(owned.due_rejoins().map(|(member, epoch)| DueCopy {
+            workload: key.clone(),
+            member: member.clone(),
+            epoch,
+            is_inferred: has_log && !is_recorded(member),
+        }));
+    }
+    copies
+}
+
+async fn propose(uplink: &Uplink, copy: &DueCopy) {
+    if !uplink.standing().borrow().attached {
+        return;
+    }
+    let DueCopy {
+        workload,
+        member,
+        epoch,
+        ..
+    } = copy;
+    let command = Command::DecideData {
+        workload: workload.clone(),
+        decision: DataDecision::Rejoin {
+            epoch: *epoch,
+            member: member.clone(),
+        },
+    };
+    match timeout(DECIDED_WITHIN, uplink.propose(command)).await {
+        Ok(Ok(Outcome::Accepted { .. })) => info!(%workload, %member, "a copy rejoins"),
+        Ok(Ok(Outcome::Rejected { rejection })) => {
+            info!(%workload, %member, %rejection, "a copy cannot rejoin yet");
+        }
+        Ok(Err(_)) | Err(_) => {}
+    }
+}
