@@ -1,6 +1,7 @@
-//! `kubectl hanse promote`, `accept-loss` and `resync`: the decisions about data that only a user may make. Each is bound to an epoch of
+//! `kubectl hanse promote`, `accept-loss`, `resync` and `rewind`: the decisions about data that only a user may make. Each is bound to an epoch of
 //! the status, so that it holds for no later failure.
 
+mod copies;
 mod decision;
 mod plan;
 #[cfg(test)]
@@ -9,8 +10,10 @@ mod tests;
 use std::time::Duration;
 
 use clap::Args;
+use k8s_openapi::jiff::Timestamp;
 use kube::{Client, ResourceExt};
 
+pub(crate) use self::copies::{Copies, copies};
 use self::plan::Plan;
 use crate::{
     confirm::confirm,
@@ -72,6 +75,37 @@ pub(crate) struct Resync {
     /// The member with the copy.
     #[arg(value_parser = dns_label)]
     member: String,
+}
+
+/// Return the volumes of a workload to an older copy.
+///
+/// The primary stops and keeps its files. The follower with that copy restores it and starts. `kubectl hanse copies` lists the copies.
+#[derive(Debug, Args)]
+pub(crate) struct Rewind {
+    #[command(flatten)]
+    common: Common,
+    /// Use the newest copy that began at or before this time, such as 2026-03-01T14:00:00Z, or this long ago, such as 2h.
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    to: Timestamp,
+}
+
+fn time(text: &str) -> Result<Timestamp, String> {
+    let ago = || Timestamp::now().checked_sub(duration(text).ok()?).ok();
+    let time = text.parse().ok().or_else(ago);
+    time.ok_or_else(|| {
+        "write a time with its zone, such as 2026-03-01T14:00:00Z, or an age, such as 2h".to_owned()
+    })
+}
+
+pub(crate) async fn rewind(
+    client: Client,
+    namespace: Option<&str>,
+    rewind: &Rewind,
+    streams: &mut Streams<'_>,
+) -> Result<(), Failure> {
+    let workload = Workload::read(client, namespace, &rewind.common.workload).await?;
+    let plan = plan::rewind(&workload.status, rewind.to);
+    carry_out(&workload, plan, &rewind.common, streams).await
 }
 
 pub(crate) async fn promote(

@@ -48,7 +48,7 @@ fn as_fields(workload: &Workload, plan: &Plan) -> Result<Value, Failure> {
             Ok(json!({"resync": entries}))
         }
         _ => Err(workload.refusal(
-            "`promote` needs level 4, which the federation gets an hour after all voters are upgraded",
+            "this command needs level 4, which the federation gets an hour after all voters are upgraded",
         )),
     }
 }

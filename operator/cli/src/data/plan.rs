@@ -8,6 +8,7 @@ use hanse_crds::{
     ConditionStatus, CopyState, CopyStatus, DataStatus, FederatedWorkloadStatus, PlacementState,
     condition::{PLACED, PROTECTED},
 };
+use k8s_openapi::jiff::Timestamp;
 
 use crate::prose::clean;
 
@@ -19,7 +20,7 @@ pub(super) struct Plan {
     pub(super) primary: String,
 }
 
-fn data(status: &FederatedWorkloadStatus) -> Result<&DataStatus, String> {
+pub(super) fn data(status: &FederatedWorkloadStatus) -> Result<&DataStatus, String> {
     let data = status.data.as_ref();
     data.ok_or_else(|| "it has no `spec.data`, or has not run yet".to_owned())
 }
@@ -172,10 +173,46 @@ fn replacement(data: &DataStatus, copy: Option<&CopyStatus>) -> Result<Plan, Str
     })
 }
 
+/// Chooses the newest older copy of at most `time` in a follower that can take over. The files of a copy with the reason `Replaced` belong to
+/// another history, so only its exact time chooses it.
+pub(super) fn rewind(status: &FederatedWorkloadStatus, time: Timestamp) -> Result<Plan, String> {
+    let data = data(status)?;
+    let can_start = |copy: &&CopyStatus| {
+        matches!(copy.state, CopyState::Current | CopyState::Behind)
+            && status.excluded.iter().all(|row| row.member != copy.member)
+    };
+    let followers = data.copies.iter().filter(can_start);
+    let (member, older) = followers
+        .flat_map(|copy| copy.older.iter().map(|older| (&copy.member, older)))
+        .filter(|(_, older)| older.as_of.0 == time || older.as_of.0 < time && older.reason != "Replaced")
+        .max_by_key(|(_, older)| &older.as_of)
+        .ok_or_else(|| {
+            format!(
+                "no follower that can take over has an older copy of {time} or before: see `kubectl hanse copies`, and set `data.keep`"
+            )
+        })?;
+    let primary = clean(&data.primary);
+    Ok(Plan {
+        decision: DataDecision::Rewind {
+            epoch: epoch(data.epoch),
+            member: name(member)?,
+            as_of: older.as_of.0.as_second().cast_unsigned(),
+        },
+        consequence: format!(
+            "{primary} stops, and {} starts with its copy of {}, which has {} files. The application loses all later writes; {primary} keeps them.",
+            clean(member),
+            older.as_of.0,
+            older.files
+        ),
+        primary,
+    })
+}
+
 pub(super) fn resync(status: &FederatedWorkloadStatus, member: &str) -> Result<Plan, String> {
     let (data, copy) = (data(status)?, living_copy(status, member)?);
     let primary = clean(&data.primary);
-    if !is_primary_ready(status, data) {
+    let mut conditions = status.conditions.iter();
+    if !is_primary_ready(status, data) && conditions.all(|row| row.reason != "CommitsWait") {
         return Err(format!(
             "its primary in {primary} is not ready, so {member} may have the last good copy: wait, or start that copy with `kubectl hanse promote`"
         ));
@@ -200,7 +237,8 @@ impl Plan {
     /// Why the chosen member will not start, once `status` shows a later epoch with another primary.
     pub(super) fn lapse(&self, status: &FederatedWorkloadStatus) -> Option<String> {
         let (decided, member) = match &self.decision {
-            DataDecision::HandOver { epoch, member } => (epoch, member),
+            DataDecision::HandOver { epoch, member }
+            | DataDecision::Rewind { epoch, member, .. } => (epoch, member),
             DataDecision::Promote { epoch, member, .. } => (epoch, member.as_ref()?),
             _ => return None,
         };
@@ -230,7 +268,9 @@ impl Plan {
                         .then(|| format!("{member} follows {} again", self.primary)),
                 };
             }
-            DataDecision::HandOver { member, .. } => Some(member),
+            DataDecision::HandOver { member, .. } | DataDecision::Rewind { member, .. } => {
+                Some(member)
+            }
             DataDecision::Promote { member, .. } => member.as_ref(),
             _ => None,
         };

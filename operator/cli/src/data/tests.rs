@@ -112,3 +112,31 @@ async fn a_revocation_names_the_primaries_in_that_member() {
     );
     assert_eq!(primaries_in(&api.client(), &["b".to_owned()]).await, "");
 }
+
+#[test]
+fn rewind_chooses_the_newest_copy_of_that_time_in_a_member_that_can_start() {
+    let mut status = status(workload(PlacementState::Ready, "Current"));
+    let older = |hour: u8, reason| json!({"asOf": format!("2026-01-01T0{hour}:00:00Z"), "files": 7, "reason": reason});
+    let lists = [
+        json!([older(3, "Schedule"), older(6, "Replaced")]),
+        json!([older(4, "BeforeRemoval"), older(8, "Schedule")]),
+    ];
+    for (copy, list) in status.data.as_mut().unwrap().copies.iter_mut().zip(lists) {
+        copy.older = serde_json::from_value(list).unwrap();
+    }
+    let chosen = |status: &FederatedWorkloadStatus, hour: u8| {
+        let plan = plan::rewind(
+            status,
+            format!("2026-01-01T0{hour}:00:00Z").parse().unwrap(),
+        );
+        plan.map_or_else(|refusal| refusal, |plan| plan.consequence)
+    };
+    assert!(
+        chosen(&status, 7)
+            .contains("c starts with its copy of 2026-01-01T04:00:00Z, which has 7 files")
+    );
+    assert!(chosen(&status, 6).contains("b starts with its copy of 2026-01-01T06:00:00Z"));
+    assert!(chosen(&status, 2).contains("see `kubectl hanse copies`"));
+    status.excluded = vec![testing::exclusion("c", "Cordoned", "it is cordoned")];
+    assert!(chosen(&status, 7).contains("b starts with its copy of 2026-01-01T03:00:00Z"));
+}

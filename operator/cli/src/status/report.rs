@@ -65,6 +65,9 @@ pub(crate) struct WorkloadRow {
     /// That fewer members are ready to take over than were asked for.
     #[serde(skip)]
     pub(super) lacks_standbys: Option<String>,
+    /// Whether its volumes are copied while the application writes.
+    #[serde(skip)]
+    pub(super) has_live_copies: bool,
     /// The condition that says most about why it is not healthy.
     pub(super) because: Option<Because>,
     pub(crate) placements: Vec<PlacementStatus>,
@@ -186,6 +189,7 @@ impl WorkloadRow {
         });
         Self {
             lacks_standbys: lacks,
+            has_live_copies: status.data.is_some_and(|data| data.consistency == "Live"),
             namespace: workload.namespace().unwrap_or_default(),
             name: workload.name_any(),
             mode: workload.spec.placement.mode,

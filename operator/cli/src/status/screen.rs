@@ -202,9 +202,25 @@ fn workloads(rows: &[WorkloadRow], paint: Paint) -> String {
             Cell::or_dash(hosts(row)),
             survival(row),
         ];
-        table.row(cells, [reasons(row, paint), rollout(row, paint)].concat());
+        table.row(
+            cells,
+            [
+                reasons(row, paint),
+                rollout(row, paint),
+                consistency(row, paint),
+            ]
+            .concat(),
+        );
     }
     table.render(paint)
+}
+
+fn consistency(row: &WorkloadRow, paint: Paint) -> String {
+    if !row.has_live_copies {
+        return String::new();
+    }
+    let warning = "Its copies are Live, so the copy of a database may not open: set `data.consistency: Paused`";
+    faint(&wrap("    ", warning, WIDTH), paint)
 }
 
 fn readiness(row: &WorkloadRow) -> Mood {

@@ -1,0 +1,84 @@
+//! `kubectl hanse copies`: the current and the older copies of a workload's data.
+
+use std::cmp::Reverse;
+
+use clap::Args;
+use hanse_crds::DataStatus;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::Client;
+use serde::Serialize;
+
+use super::plan;
+use crate::{
+    failure::Failure,
+    output::{Format, Streams},
+    prose::clean,
+    request::Workload,
+    table::{Cell, Paint, Table},
+};
+
+/// List the copies of a workload's data, the newest first.
+#[derive(Debug, Args)]
+pub(crate) struct Copies {
+    /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
+    #[arg(value_name = "WORKLOAD")]
+    workload: String,
+    /// Output format.
+    #[arg(short, long, value_enum, default_value_t)]
+    output: Format,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Row<'a> {
+    as_of: Option<&'a Time>,
+    member: &'a str,
+    /// The state of a member's current copy, or the reason for an older copy.
+    kind: String,
+    files: Option<i64>,
+}
+
+pub(crate) async fn copies(
+    client: Client,
+    namespace: Option<&str>,
+    asked: &Copies,
+    streams: &mut Streams<'_>,
+) -> Result<(), Failure> {
+    let workload = Workload::read(client, namespace, &asked.workload).await?;
+    let data = plan::data(&workload.status).map_err(|why| workload.refusal(&why))?;
+    streams.answer(&rows(data), asked.output, |rows, paint| render(rows, paint))
+}
+
+fn rows(data: &DataStatus) -> Vec<Row<'_>> {
+    let mut rows = Vec::new();
+    for copy in &data.copies {
+        rows.push(Row {
+            as_of: copy.as_of.as_ref(),
+            member: &copy.member,
+            kind: format!("{:?}", copy.state),
+            files: None,
+        });
+        rows.extend(copy.older.iter().map(|older| Row {
+            as_of: Some(&older.as_of),
+            member: &copy.member,
+            kind: older.reason.clone(),
+            files: Some(older.files),
+        }));
+    }
+    rows.sort_by_key(|row| Reverse(row.as_of));
+    rows
+}
+
+fn render(rows: &[Row<'_>], paint: Paint) -> String {
+    let mut table = Table::new(&["AS OF", "MEMBER", "KIND", "FILES"]);
+    for row in rows {
+        let cells = vec![
+            Cell::or_dash(row.as_of.map(|time| time.0)),
+            Cell::new(clean(row.member)),
+            Cell::new(clean(&row.kind)),
+            Cell::or_dash(row.files),
+        ];
+        table.row(cells, String::new());
+    }
+    table.render(paint)
+}
