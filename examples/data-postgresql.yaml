@@ -13,6 +13,7 @@ metadata:
 spec:
   placement: {mode: Single}
   failover: {standby: 2, fencing: Sidecar, hardStop: true}
+  # With `commit: Quorum`, a commit waits for a follower, and a failover loses no acknowledged write.
   data: {driver: CloudNativePG, maxLoss: 30s}
   manifests:
     # Without it, each cluster's operator would make up another password.

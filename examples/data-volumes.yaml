@@ -12,7 +12,7 @@ metadata:
 spec:
   placement: {mode: Single}
   failover: {standby: 2, fencing: Sidecar, hardStop: true}
-  data: {driver: Volumes, interval: 5s, maxLoss: 30s}
+  data: {driver: Volumes, interval: 5s, maxLoss: 30s, consistency: Paused}
   manifests:
     - apiVersion: v1
       kind: Service

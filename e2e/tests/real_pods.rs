@@ -96,6 +96,28 @@ async fn data_survives_a_drain_a_power_loss_and_a_partition() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd and PostgreSQL: `.ci/run data` runs it"]
+async fn a_quorum_loses_no_commit_old_primaries_rejoin_and_a_removal_is_undone() -> Result<()> {
+    let figures = Box::pin(data::lossless::run()).await?;
+    for event in ["drain", "power_loss", "partition"] {
+        let outcome = &figures.events[data::ORDERS.name][event];
+        assert!(
+            outcome.lost_writes == 0 && outcome.outage_s > 0.0,
+            "{event}: {outcome:?}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, sqlite3, Redis and git: `.ci/run data` runs it"]
+async fn each_paused_copy_of_sqlite_redis_and_git_opens() -> Result<()> {
+    let figures = Box::pin(hanse_e2e::paused::run(10)).await?;
+    assert_eq!(figures.damaged, [""; 0]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and PostgreSQL: `.ci/run data` runs it"]
 async fn data_survives_lost_claims_and_a_workload_that_is_created_again() -> Result<()> {
     for (workload, by_event) in Box::pin(data::accidents::run()).await? {
         for event in ["handover", "created_again"] {

@@ -5,6 +5,8 @@
 
 pub mod accidents;
 pub mod gray;
+mod latency;
+pub mod lossless;
 pub mod rollouts;
 mod setup;
 pub mod shop;

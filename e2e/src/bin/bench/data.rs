@@ -1,4 +1,4 @@
-//! The outage and the loss that clients of `spec.data` see on real pods, and the mover beside restic.
+//! The outage and the loss that clients of `spec.data` see on real pods, the consistency of paused copies, and the mover beside restic.
 
 mod copies;
 
@@ -6,8 +6,17 @@ use std::io::{self, Write as _};
 
 use anyhow::Result;
 use clap::Args;
-use hanse_e2e::real::data::{self, FILES, ORDERS};
+use hanse_e2e::{
+    paused,
+    real::data::{self, FILES, ORDERS},
+};
 use serde_json::{Map, json};
+
+/// The parts that run on real pods with `commit: Quorum`, and beside real writers.
+const QUORUM: &str = "quorum";
+const PAUSED: &str = "paused";
+
+const PAUSED_COPIES: usize = 100;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -17,19 +26,31 @@ pub(crate) struct Arguments {
     /// Measure only the copies, which needs restic and no root.
     #[arg(long)]
     copies_only: bool,
-    /// Measure only the failovers of this workload.
-    #[arg(long, value_parser = [FILES.name, ORDERS.name], conflicts_with = "copies_only")]
+    /// Measure only the failovers of this workload, the failovers with `commit: Quorum`, or the copies with `consistency: Paused`.
+    #[arg(long, value_parser = [FILES.name, ORDERS.name, QUORUM, PAUSED], conflicts_with = "copies_only")]
     only: Option<String>,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
+    let is_asked = |part: &str| {
+        !arguments.copies_only && arguments.only.as_ref().is_none_or(|only| only == part)
+    };
     let mut figures = Map::new();
-    if !arguments.copies_only {
-        let mut stores = vec![FILES, ORDERS];
-        stores.retain(|it| arguments.only.as_ref().is_none_or(|name| name == it.name));
+    let mut stores = vec![FILES, ORDERS];
+    stores.retain(|store| is_asked(store.name));
+    if !stores.is_empty() {
         figures.insert(
             "failovers".into(),
             json!(Box::pin(data::run(&stores)).await?),
+        );
+    }
+    if is_asked(QUORUM) {
+        figures.insert(QUORUM.into(), json!(Box::pin(data::lossless::run()).await?));
+    }
+    if is_asked(PAUSED) {
+        figures.insert(
+            PAUSED.into(),
+            json!(Box::pin(paused::run(PAUSED_COPIES)).await?),
         );
     }
     if arguments.only.is_none() {

@@ -46,6 +46,14 @@ pub(super) async fn boot(name: &str, stores: &[Store]) -> Result<RealFleet> {
 }
 
 pub(super) async fn start(stores: &[Store]) -> Result<RealFleet> {
+    start_with(stores, example).await
+}
+
+/// The same with the workloads that `manifest` writes.
+pub(super) async fn start_with(
+    stores: &[Store],
+    manifest: impl Fn(Store) -> String,
+) -> Result<RealFleet> {
     let fleet = boot("data", stores).await?;
     install::with_gateways_and(&fleet, RIGHTS).await?;
     let kinds = [
@@ -66,7 +74,7 @@ pub(super) async fn start(stores: &[Store]) -> Result<RealFleet> {
         await_database_operators(&fleet).await?;
     }
     for store in stores {
-        fleet.machine(HOME)?.apply(&example(*store)).await?;
+        fleet.machine(HOME)?.apply(&manifest(*store)).await?;
     }
     Ok(fleet)
 }

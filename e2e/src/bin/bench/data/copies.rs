@@ -7,18 +7,17 @@ use std::{
     fs,
     io::{Read as _, Write as _},
     path::Path,
-    process::Stdio,
     time::Instant,
 };
 
 use anyhow::{Context as _, Result, ensure};
-use hanse_e2e::{Binaries, SOON, await_condition, free_ports, workspace::WorkDir};
-use serde_json::{Value, json};
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
-    process::{Child, Command},
+use hanse_e2e::{
+    Binaries, SOON, await_condition, free_ports,
+    movers::{await_copy, mover, request},
+    workspace::WorkDir,
 };
+use serde_json::{Value, json};
+use tokio::process::{Child, Command};
 
 use crate::rounded;
 
@@ -56,7 +55,7 @@ async fn measure(operator: &Path, work: &Path, files: usize) -> Result<Value> {
     settle().await?;
     let began = Instant::now();
     let follower = mover(operator, work, "follower", data, status)?;
-    let first = await_copy(status, began).await?;
+    let first = rounded(await_copy(status, began).await?);
     settle().await?;
     let restic_first = restic_copy(work, "/").await?;
 
@@ -64,7 +63,7 @@ async fn measure(operator: &Path, work: &Path, files: usize) -> Result<Value> {
     settle().await?;
     let began = Instant::now();
     request(status, "POST /copy").await?;
-    let change = await_copy(status, began).await?;
+    let change = rounded(await_copy(status, began).await?);
     let restic_change = restic_copy(work, &format!("/data/{CHANGED}")).await?;
 
     let mut diff = Command::new("diff");
@@ -98,60 +97,6 @@ fn fill(directory: &Path, files: usize) -> Result<()> {
 async fn settle() -> Result<()> {
     Command::new("sync").status().await?;
     Ok(())
-}
-
-fn mover(operator: &Path, work: &Path, role: &str, data: u16, status: u16) -> Result<Child> {
-    for directory in ["volumes/data", "store"] {
-        fs::create_dir_all(work.join(role).join(directory))?;
-    }
-    let mut command = Command::new(operator);
-    command
-        .current_dir(work.join(role))
-        .args([
-            "mover",
-            "--volumes=volumes",
-            "--store=store",
-            "--secret-file=../password",
-            "--interval=1h",
-            "--role",
-            role,
-        ])
-        .args([
-            format!("--listen=127.0.0.1:{data}"),
-            format!("--source=127.0.0.1:{data}"),
-            format!("--status-listen=127.0.0.1:{status}"),
-        ])
-        .stdout(Stdio::null())
-        .kill_on_drop(true);
-    Ok(command.spawn()?)
-}
-
-async fn request(port: u16, line: &str) -> Result<String> {
-    let mut connection = TcpStream::connect(("127.0.0.1", port)).await?;
-    connection
-        .write_all(format!("{line} HTTP/1.1\r\nHost: mover\r\n\r\n").as_bytes())
-        .await?;
-    let mut answer = String::new();
-    connection.read_to_string(&mut answer).await?;
-    ensure!(answer.starts_with("HTTP/1.1 2"), "{answer}");
-    Ok(answer)
-}
-
-/// The seconds until the follower has restored a copy that it requested after `began`.
-async fn await_copy(status: u16, began: Instant) -> Result<f64> {
-    let restored = await_condition("the copy is restored", SOON, async || {
-        let metrics = request(status, "GET /metrics").await?;
-        let age = metrics
-            .lines()
-            .find_map(|it| it.strip_prefix("hanse_copy_age_seconds "));
-        let (age, elapsed) = (
-            age.with_context(|| metrics.clone())?.parse::<f64>()?,
-            began.elapsed().as_secs_f64(),
-        );
-        ensure!(age <= elapsed + 0.01, "{metrics}");
-        Ok(rounded(elapsed))
-    });
-    Ok(restored.await?)
 }
 
 /// The seconds for a backup, a restore of `path`, and writing the restored files back.
