@@ -72,10 +72,11 @@ fn have_served(volumes: &Path) -> Result<bool> {
 pub(crate) fn rewind(paths: &Paths, order: Rewind) -> Result<()> {
     let mut store = Store::open(&paths.store)?;
     let state = store.state();
-    if state.rewound == Some(order.epoch)
-        || state.identity.is_none() && have_served(&paths.volumes)?
-    {
+    if state.rewound == Some(order.epoch) {
         return Ok(());
+    }
+    if state.identity.is_none() && have_served(&paths.volumes)? {
+        return store.update(|state| state.rewound = Some(order.epoch));
     }
     let mut copies = state.older.iter();
     let copy = copies.find(|copy| copy.listed.as_of == order.as_of);

@@ -151,15 +151,19 @@ fn a_former_primary_saves_its_own_writes_before_it_follows() {
     )
     .unwrap();
     assert_eq!(former.read("only-here"), "unreplicated");
+    // A new store must know that the order is used, also after the mover's next start.
     fs::remove_dir_all(&former.paths.store).unwrap();
-    rewind(
-        &former.paths,
-        Rewind {
-            epoch: 12,
-            as_of: 1,
-        },
-    )
-    .unwrap();
+    for _ in 0..2 {
+        rewind(
+            &former.paths,
+            Rewind {
+                epoch: 12,
+                as_of: 1,
+            },
+        )
+        .unwrap();
+        former.serve();
+    }
 }
 
 #[test]
