@@ -221,13 +221,18 @@ pub(super) fn resync(status: &FederatedWorkloadStatus, member: &str) -> Result<P
         CopyState::Diverged => "The diverged data",
         _ => "The copy",
     };
+    let saved = if copy.older.iter().any(|older| older.reason == "Replaced") {
+        " Its older copies of the kind Replaced are deleted too."
+    } else {
+        ""
+    };
     Ok(Plan {
         decision: DataDecision::Resync {
             epoch: epoch(copy.epoch),
             member: name(member)?,
         },
         consequence: format!(
-            "{kind} in {member} is deleted permanently, and replaced by the data in {primary}."
+            "{kind} in {member} is deleted permanently, and replaced by the data in {primary}.{saved}"
         ),
         primary,
     })
