@@ -134,6 +134,8 @@ rbac:
       resources: [grpcroutes, httproutes, tcproutes, tlsroutes, udproutes]
     - apiGroups: [route.openshift.io]
       resources: [routes, routes/custom-host]
+    - apiGroups: [snapshot.storage.k8s.io]
+      resources: [volumesnapshots]
     - apiGroups: [monitoring.coreos.com]
       resources: [podmonitors, probes, prometheusrules, servicemonitors]
   # More kinds, without repeating the list above: [{apiGroups: [cert-manager.io], resources: [certificates]}]

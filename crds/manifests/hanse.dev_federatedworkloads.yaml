@@ -152,6 +152,7 @@ spec:
                     enum:
                     - Live
                     - Paused
+                    - Snapshot
                     type: string
                   driver:
                     description: '`Volumes` copies the files of all claims at an interval. `CloudNativePG` streams the log of the one `Cluster` in `manifests`.'
@@ -1279,7 +1280,7 @@ spec:
                 description: State of the primary and its data copies. Set only with `spec.data`.
                 properties:
                   consistency:
-                    description: '`Transactional`: a copy is the database at one moment. `Paused`: a copy is the files at one moment. `Live`: files are read one by one while the application writes, except in the last copy of a planned move.'
+                    description: '`Transactional`: a copy is the database at one moment. `Paused` and `Snapshot`: a copy is the files at one moment. `Live`: files are read one by one while the application writes, except in the last copy of a planned move.'
                     maxLength: 32
                     type: string
                   copies:

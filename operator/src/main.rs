@@ -2,6 +2,7 @@
 
 use std::{
     io::{self, IsTerminal as _, Write as _},
+    net::SocketAddr,
     path::Path,
     process::ExitCode,
 };
@@ -56,6 +57,8 @@ async fn act(action: Action) -> anyhow::Result<()> {
         Action::Gateway(arguments) => serve_gateway(arguments).await,
         Action::Mover(arguments) => move_volumes(arguments).await,
         Action::AwaitVolumes(paths) => await_volumes(paths).await,
+        Action::ReadSnapshot { paths, listen } => read_snapshot(paths, listen).await,
+        Action::SaveDatabase { paths, epoch } => save_database(paths, epoch).await,
         Action::Backup(volume) => back_up(volume).await,
         Action::Restore(volume) => restore(&volume),
         Action::Ready { addresses } => probe::await_ready(&addresses).await,
@@ -107,6 +110,17 @@ async fn move_volumes(arguments: hanse_mover::Arguments) -> anyhow::Result<()> {
 async fn await_volumes(paths: hanse_mover::Paths) -> anyhow::Result<()> {
     let ended = until_stopped(move || hanse_mover::await_volumes(&paths)).await?;
     ended.context("stopped before the mover had checked the volumes")
+}
+
+async fn read_snapshot(paths: hanse_mover::Paths, listen: SocketAddr) -> anyhow::Result<()> {
+    let ended = until_stopped(move || hanse_mover::read_snapshot(paths, listen)).await?;
+    ended.unwrap_or(Ok(()))
+}
+
+/// Fails if it is stopped first, because its success lets the database be deleted.
+async fn save_database(paths: hanse_mover::Paths, epoch: u64) -> anyhow::Result<()> {
+    let ended = until_stopped(move || hanse_mover::save_database(&paths, epoch)).await?;
+    ended.context("stopped before the files were saved")?
 }
 
 /// The result of blocking work of the mover; `None` if the process is asked to stop first.

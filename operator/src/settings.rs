@@ -10,6 +10,7 @@ mod timings;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
     path::PathBuf,
     time::Duration,
 };
@@ -48,6 +49,22 @@ pub enum Action {
     Mover(hanse_mover::Arguments),
     /// Wait until the mover has checked the volumes of this pod. It runs as an init container.
     AwaitVolumes(hanse_mover::Paths),
+    /// Serve the files of a volume's snapshot to the mover. The operator starts it for `data.consistency: Snapshot`.
+    ReadSnapshot {
+        #[command(flatten)]
+        paths: hanse_mover::Paths,
+        /// The address on which it serves the mover.
+        #[arg(long, value_name = "ADDRESS")]
+        listen: SocketAddr,
+    },
+    /// Save the files of a stopped database. The operator starts it for `data.rejoin: Automatic`.
+    SaveDatabase {
+        #[command(flatten)]
+        paths: hanse_mover::Paths,
+        /// The epoch of the order, which is carried out once.
+        #[arg(long)]
+        epoch: u64,
+    },
     /// Write a backup of the ledger to standard output while the operator runs. It contains all user data, including Secrets: encrypt it.
     Backup(VolumeArguments),
     /// Restore a backup from standard input to a member's volume, if no replica of the ledger is left anywhere.

@@ -37,12 +37,14 @@ pub struct DataRules {
     /// the loss of one member costs no acknowledged write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<DataCommit>,
-    /// `Automatic`: a diverged copy follows again by itself, and a mover first saves its files as an older copy. `Manual`: it waits for
-    /// `kubectl hanse resync`. Defaults to `Automatic` with `commit: Quorum`, and else to `Manual`.
+    /// `Automatic`: a diverged copy follows again by itself, and its files are saved first, unless `commit: Quorum` proves that they have
+    /// no acknowledged write of their own. `Manual`: it waits for `kubectl hanse resync`. Defaults to `Automatic` with `commit: Quorum`,
+    /// and else to `Manual`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejoin: Option<DataRejoin>,
     /// For driver `Volumes`. `Live` (default): files are read while the application writes, so a database's copy may not open. `Paused`: the
-    /// fence sidecar stops the processes for a moment, and the copy has the files of that moment.
+    /// fence sidecar stops the processes for a moment, and the copy has the files of that moment. `Snapshot`: each copy is read from a
+    /// `VolumeSnapshot` of the workload's only claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<DataConsistency>,
     /// For driver `Volumes`: the older copies that each follower keeps for `kubectl hanse rewind`.
@@ -78,6 +80,8 @@ pub enum DataConsistency {
     Live,
     /// While the application's processes are stopped.
     Paused,
+    /// From a `VolumeSnapshot`.
+    Snapshot,
 }
 
 /// The numbers of older copies to keep.
@@ -118,8 +122,8 @@ pub struct DataStatus {
     /// The epoch at which that member became the primary, or at which its lease last ended or began, whichever is later.
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub epoch: i64,
-    /// `Transactional`: a copy is the database at one moment. `Paused`: a copy is the files at one moment. `Live`: files are read one by one while the application writes, except in
-    /// the last copy of a planned move.
+    /// `Transactional`: a copy is the database at one moment. `Paused` and `Snapshot`: a copy is the files at one moment. `Live`: files are
+    /// read one by one while the application writes, except in the last copy of a planned move.
     #[schemars(length(max = 32))]
     pub consistency: String,
     /// The copies in other members, at most 32.

@@ -43,6 +43,7 @@ mod restore;
 mod rewind;
 mod scan;
 mod schedule;
+mod snapshot;
 mod source;
 mod state;
 mod status;
@@ -72,6 +73,8 @@ pub use crate::{
     pause::{Pausable, obey_pauses},
     primary::Primary,
     problem::Cause,
+    rewind::save_database,
+    snapshot::{SnapshotAnswer, SnapshotOrder, reader::read_snapshot},
     state::Received,
 };
 use crate::{
@@ -120,6 +123,7 @@ fn run_with(arguments: Arguments, status_listener: TcpListener) -> Result<()> {
             schedule::follow(follower, arguments.interval, &requests, &status)
         }
         Role::Primary => {
+            status.lock().snapshots = env::var_os("HANSE_MOVER_SNAPSHOTS").map(|_| Arc::default());
             status::start(status_listener, status.clone())?;
             let rewind = env::var("HANSE_MOVER_REWIND").ok();
             let rewind = rewind.as_deref().and_then(Rewind::parse);

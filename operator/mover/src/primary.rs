@@ -9,23 +9,24 @@ use std::{
 
 use anyhow::{Context, Result, anyhow, ensure};
 use parking_lot::Mutex;
-use rustic_core::{Credentials, Id, ReadSource, repofile::SnapshotFile};
+use rustic_core::{Id, ReadSource, TreeId, repofile::SnapshotFile};
 
 use crate::{
-    Paths, backend,
+    Paths,
     gaps::Gaps,
     handshake,
+    identity::Position,
     link::Link,
     moment::{AtRest, Moment},
     net::{self, Slots},
     orders,
     pause::{self, Pauses},
-    problem::{self, of_rustic},
+    problem,
     protocol::{Call, Request},
-    remote::{REPLY_PATIENCE, Remote},
+    remote::{self, REPLY_PATIENCE},
     scan::Scan,
+    snapshot::Snapshots,
     source::{Finished, Source},
-    store::archive,
     volume,
 };
 
@@ -49,15 +50,26 @@ struct Served {
     paths: Paths,
     source: Mutex<Source>,
     pauses: Pauses,
+    /// `None` unless copies are made from snapshots.
+    snapshots: Option<Arc<Snapshots>>,
 }
 
 impl Primary {
     /// Finishes an interrupted restore, takes over the volumes, and serves followers in the background. Fails for volumes that were
     /// replaced by empty, older or other volumes.
     pub fn start(paths: Paths, listen: SocketAddr) -> Result<Self> {
+        Self::start_with(paths, listen, None)
+    }
+
+    pub(crate) fn start_with(
+        paths: Paths,
+        listen: SocketAddr,
+        snapshots: Option<Arc<Snapshots>>,
+    ) -> Result<Self> {
         let served = Arc::new(Served {
             source: Mutex::new(Source::take_over(&paths)?),
             pauses: Pauses::default(),
+            snapshots,
             paths,
         });
         // A pause names the cause if the files are missing.
@@ -117,7 +129,7 @@ fn back_up(link: &Arc<Link>, served: &Served) -> Result<(Call, Gaps)> {
     let dataset = offered.dataset;
     let offer = Call::Offer {
         dataset,
-        position: Some(offered),
+        position: Some(offered.clone()),
     };
     link.send(&offer, &[])?;
     let (request, _) = link
@@ -129,10 +141,11 @@ fn back_up(link: &Arc<Link>, served: &Served) -> Result<(Call, Gaps)> {
         served,
     };
     // The application has ended before the last copy of a handover.
-    let made = if orders::pauses(&served.paths) && !request.is_last {
-        copy.of_one_moment()?
-    } else {
-        copy.live()?
+    let made = match &served.snapshots {
+        _ if request.is_last => copy.live()?,
+        Some(snapshots) => copy.of_a_snapshot(snapshots, offered)?,
+        None if orders::pauses(&served.paths) => copy.of_one_moment()?,
+        None => copy.live()?,
     };
     let gaps = made.gaps;
     ensure!(
@@ -141,7 +154,7 @@ fn back_up(link: &Arc<Link>, served: &Served) -> Result<(Call, Gaps)> {
     );
     let position = served.source.lock().finish(&Finished {
         number,
-        tree: made.snapshot.tree,
+        tree: made.tree,
         last_write: made.last_write.filter(|_| gaps.is_empty()),
     })?;
     ensure!(
@@ -149,7 +162,7 @@ fn back_up(link: &Arc<Link>, served: &Served) -> Result<(Call, Gaps)> {
         "the volumes were replaced during the copy"
     );
     let complete = Call::Complete {
-        snapshot: *made.snapshot.id,
+        snapshot: made.snapshot,
         position: Some(position),
     };
     Ok((complete, gaps))
@@ -164,7 +177,8 @@ struct Copying<'a> {
 
 /// A snapshot in the follower's repository.
 struct Made {
-    snapshot: SnapshotFile,
+    snapshot: Id,
+    tree: TreeId,
     gaps: Gaps,
     /// The latest mtime, if each later write leaves a later mtime.
     last_write: Option<SystemTime>,
@@ -182,7 +196,8 @@ impl Copying<'_> {
             (parent, passes) = (Some(*snapshot.id), passes + 1);
             if !scanned.gaps.is_busy || passes == MAX_PASSES {
                 return Ok(Made {
-                    snapshot,
+                    snapshot: *snapshot.id,
+                    tree: snapshot.tree,
                     gaps: scanned.gaps,
                     last_write: (is_last || scanned.was_quiet).then_some(scanned.newest),
                 });
@@ -201,9 +216,22 @@ impl Copying<'_> {
         let snapshot = self.send(&moment, Some(parent));
         let gaps = scan.gaps()?;
         ensure!(!gaps.is_busy, "{gaps}");
+        let snapshot = snapshot?;
         Ok(Made {
-            snapshot: snapshot?,
+            snapshot: *snapshot.id,
+            tree: snapshot.tree,
             gaps,
+            last_write: None,
+        })
+    }
+
+    fn of_a_snapshot(&self, snapshots: &Snapshots, position: Position) -> Result<Made> {
+        let request = self.request.clone();
+        let outcome = snapshots.copy(&self.served.paths, self.link, request, position)?;
+        Ok(Made {
+            snapshot: outcome.snapshot,
+            tree: outcome.tree,
+            gaps: outcome.gaps,
             last_write: None,
         })
     }
@@ -231,9 +259,7 @@ impl Copying<'_> {
     where
         S: ReadSource<Open: Send, Iter: Send> + 'static,
     {
-        let repository = backend::repository(Remote::new(self.link.clone()))?
-            .open(&Credentials::Masterkey(self.request.key.clone()))
-            .map_err(of_rustic)?;
-        archive(repository, files, parent, &self.served.paths.volumes)
+        let volumes = &self.served.paths.volumes;
+        remote::send(self.link, self.request, files, parent, volumes)
     }
 }

@@ -48,7 +48,7 @@ pub(crate) struct Range {
 }
 
 /// The follower's answer to an offer.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Request {
     /// The master key of the follower's repository.
     pub key: MasterKey,

@@ -1,20 +1,39 @@
 //! The follower's repository as the primary sees it.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rustic_core::{FileType, Id};
+use rustic_core::{Credentials, FileType, Id, ReadSource, repofile::SnapshotFile};
 
 use crate::{
-    backend::Files,
+    backend::{self, Files},
     link::Link,
-    protocol::{Call, Range, Reply},
+    problem::of_rustic,
+    protocol::{Call, Range, Reply, Request},
+    store::archive,
 };
 
 /// The wait for a living follower's answer: a write and an fsync on a disk that stalls.
 pub(crate) const REPLY_PATIENCE: Duration = Duration::from_mins(2);
+
+/// Backs the `files` below `volumes` up into the repository of the follower that has sent `request`.
+pub(crate) fn send<S>(
+    link: &Arc<Link>,
+    request: &Request,
+    files: &S,
+    parent: Option<Id>,
+    volumes: &Path,
+) -> Result<SnapshotFile>
+where
+    S: ReadSource<Open: Send, Iter: Send> + 'static,
+{
+    let repository = backend::repository(Remote::new(link.clone()))?
+        .open(&Credentials::Masterkey(request.key.clone()))
+        .map_err(of_rustic)?;
+    archive(repository, files, parent, volumes)
+}
 
 pub(crate) struct Remote {
     link: Arc<Link>,

@@ -7,10 +7,10 @@ use anyhow::{Context, Result, ensure};
 use crate::{
     Paths, apply,
     identity::Content,
-    older::{Listed, Older, Reason, seconds},
+    older::{self, Listed, Older, Reason, Retention, seconds},
     scan::Scan,
     store::{Store, archive},
-    tree, volume,
+    tree, upkeep, volume,
 };
 
 /// The owner's order to start with an older copy.
@@ -36,6 +36,34 @@ pub(crate) fn save_volumes(store: &mut Store, volumes: &Path, epoch: u64) -> Res
     if store.state().saved == Some(epoch) || !volume::has_files(volumes)? {
         return Ok(());
     }
+    let copy = archive_volumes(store, volumes)?;
+    record(store, copy, epoch)
+}
+
+/// Saves the files of a stopped database for the order of `epoch`, once. The store keeps the last three such copies.
+pub fn save_database(paths: &Paths, epoch: u64) -> Result<()> {
+    let mut store = Store::open(&paths.store)?;
+    if store.state().saved != Some(epoch) {
+        let began = SystemTime::now();
+        ensure!(
+            volume::has_files(&paths.volumes)?,
+            "the claims have no files"
+        );
+        let copy = archive_volumes(&store, &paths.volumes)?;
+        for volume in volume::list(&paths.volumes)? {
+            ensure!(
+                !volume.has_changed_since(began)?,
+                "the database still writes"
+            );
+        }
+        record(&mut store, copy, epoch)?;
+    }
+    let now = seconds(SystemTime::now());
+    store.update(|state| older::thin_out(&mut state.older, Retention::default(), now))?;
+    upkeep::after_success(&mut store)
+}
+
+fn archive_volumes(store: &Store, volumes: &Path) -> Result<Older> {
     let scan = Scan::new(volumes, None);
     let snapshot = archive(store.repository()?, &scan, None, volumes)
         .context("cannot save the files that are to be replaced")
@@ -51,13 +79,17 @@ pub(crate) fn save_volumes(store: &mut Store, volumes: &Path, epoch: u64) -> Res
         files: outline.files,
         reason: Reason::Replaced,
     };
+    Ok(Older {
+        listed,
+        snapshot: *snapshot.id,
+        gaps,
+    })
+}
+
+fn record(store: &mut Store, copy: Older, epoch: u64) -> Result<()> {
     store.update(|state| {
         state.saved = Some(epoch);
-        state.older.push(Older {
-            listed,
-            snapshot: *snapshot.id,
-            gaps,
-        });
+        state.older.push(copy);
     })
 }
 

@@ -15,6 +15,7 @@ use crate::{
     gaps::Gaps,
     pause, problem,
     rewind::{self, Rewind},
+    snapshot,
     status::{Age, Status},
 };
 
@@ -35,6 +36,7 @@ pub(crate) fn serve(
     status: &Mutex<Status>,
 ) -> ! {
     let mut primary: Option<Primary> = None;
+    let snapshots = status.lock().snapshots.clone();
     loop {
         let outcome = match &primary {
             Some(primary) => primary.check(),
@@ -42,7 +44,7 @@ pub(crate) fn serve(
                 .map_or(Ok(()), |order| {
                     problem::contain(|| rewind::rewind(paths, order))
                 })
-                .and_then(|()| Primary::start(paths.clone(), listen))
+                .and_then(|()| Primary::start_with(paths.clone(), listen, snapshots.clone()))
                 .map(|started| primary = Some(started)),
         };
         status.lock().ready = outcome.is_ok();
@@ -114,9 +116,7 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
             status.age = as_of.map(Age::since);
         }
         status.older = follower.older();
-        let lacks_pause =
-            error.is_some_and(|error| error.root_cause().to_string().starts_with(pause::FAILED));
-        status.is_busy = lacks_pause || gaps.is_some_and(|gaps| gaps.is_busy);
+        status.is_busy = error.is_some_and(lacks_a_moment) || gaps.is_some_and(|gaps| gaps.is_busy);
         status.has_diverged = match error.and_then(problem::cause) {
             Some(Cause::OtherDataset) => true,
             // Without an offer, the last answer holds.
@@ -125,6 +125,12 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
         };
     }
     publish_problem(outcome, status);
+}
+
+/// Whether a pause or a snapshot has failed. The last copy of a handover needs neither.
+fn lacks_a_moment(error: &anyhow::Error) -> bool {
+    let reason = error.root_cause().to_string();
+    reason.starts_with(pause::FAILED) || reason.starts_with(snapshot::FAILED)
 }
 
 fn publish_problem(outcome: &Result<()>, status: &Mutex<Status>) {

@@ -1,4 +1,5 @@
 //! The status endpoints: `GET /readyz`, `GET /metrics` and `POST /copy`. With `?handover=EPOCH` the copy is the last copy of that handover.
+//! `/snapshots` is for the operator's part in [`crate::snapshot`].
 
 use std::{
     fmt::Write as _,
@@ -14,6 +15,7 @@ use parking_lot::Mutex;
 use crate::{
     net::{self, Until},
     older::Listed,
+    snapshot::Snapshots,
 };
 
 /// The connections at once: the kubelet, the operator and Prometheus, with ample room.
@@ -60,6 +62,8 @@ pub(crate) struct Status {
     pub older: Vec<Listed>,
     /// Wakes a follower. The channel holds one request, so further requests coalesce.
     pub trigger: Option<SyncSender<()>>,
+    /// The orders of a primary that copies from snapshots.
+    pub snapshots: Option<Arc<Snapshots>>,
 }
 
 /// Serves the endpoints in the background.
@@ -81,7 +85,14 @@ fn exchange(mut stream: &TcpStream, status: &Mutex<Status>) -> io::Result<()> {
         .transpose()?
         .is_some_and(|header| !header.is_empty())
     {}
-    let (code, body) = answer(&request, &mut status.lock());
+    let snapshots = status.lock().snapshots.clone();
+    let (code, body) = match (snapshots, request.strip_prefix("POST /snapshots?id=")) {
+        (Some(snapshots), Some(query)) => {
+            let body = lines.next().transpose()?.unwrap_or_default();
+            take_answer(&snapshots, query, &body)
+        }
+        _ => answer(&request, &mut status.lock()),
+    };
     let headers = "Content-Type: text/plain; version=0.0.4; charset=utf-8\r\nConnection: close";
     stream.write_all(
         format!(
@@ -95,12 +106,31 @@ fn exchange(mut stream: &TcpStream, status: &Mutex<Status>) -> io::Result<()> {
     io::copy(&mut reader, &mut io::sink()).map(drop)
 }
 
+fn take_answer(snapshots: &Snapshots, query: &str, body: &str) -> (&'static str, String) {
+    let id = query.split(' ').next().and_then(|id| id.parse().ok());
+    let Some((id, answer)) = id.zip(serde_json::from_str(body).ok()) else {
+        return ("400 Bad Request", "no answer to an order\n".to_owned());
+    };
+    snapshots.answer(id, answer);
+    ("200 OK", String::new())
+}
+
 fn answer(request: &str, status: &mut Status) -> (&'static str, String) {
     let mut words = request.split([' ', '?']);
     match (words.next(), words.next(), &status.trigger) {
         (Some("GET"), Some("/readyz"), _) if status.ready => ("200 OK", "ready\n".to_owned()),
         (Some("GET"), Some("/readyz"), _) => ("503 Service Unavailable", "starting\n".to_owned()),
         (Some("GET"), Some("/metrics"), _) => ("200 OK", metrics(status)),
+        (Some("GET"), Some("/snapshots"), _) => {
+            let orders = status
+                .snapshots
+                .as_ref()
+                .map(|snapshots| snapshots.orders());
+            (
+                "200 OK",
+                serde_json::json!(orders.unwrap_or_default()).to_string(),
+            )
+        }
         (Some("POST"), Some("/copy"), Some(trigger)) => {
             let epoch = words
                 .next()

@@ -9,6 +9,7 @@ mod identity;
 mod moments;
 mod older;
 mod release;
+mod snapshots;
 mod status;
 mod wire;
 

@@ -26,7 +26,7 @@ use crate::{
 /// The wait for the offer, which follows the handshake at once.
 const OFFER_PATIENCE: Duration = Duration::from_secs(10);
 /// The wait for a living primary's next call: it may read two terabytes at 100 MB/s and find no change.
-const CALL_PATIENCE: Duration = Duration::from_hours(6);
+pub(crate) const CALL_PATIENCE: Duration = Duration::from_hours(6);
 
 pub(crate) fn transfer(
     store: &Store,

@@ -1,11 +1,15 @@
 //! The work of a host for `spec.data`, beside applying the objects of the driver.
 //!
 //! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary takes no more writes. [`mover`] frees a
-//! node for an application that does not fit beside its mover.
+//! node for an application that does not fit beside its mover. [`chores`] runs the two jobs that create objects of their own:
+//! [`snapshots`] for a mover, and [`saves`] for a database that rejoins.
 
+mod chores;
 mod demotion;
 mod mover;
 mod polls;
+mod saves;
+mod snapshots;
 
 use hanse_core::id::WorkloadKey;
 
@@ -20,6 +24,8 @@ pub(super) struct Copies<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) ledger: Ledger<'a>,
     pub(super) agenda: &'a Agenda<WorkloadKey>,
+    /// The workloads whose chore is due.
+    pub(super) chores: Agenda<WorkloadKey>,
     pub(super) objects: &'a Objects,
     pub(super) inventories: &'a Inventories<'a>,
     pub(super) workloads: &'a Workloads,

@@ -26,7 +26,7 @@ use super::{
     objects::{inventories::Inventories, inventory::Inventory, live::Live},
     remove::Remover,
     restarts::{Restarts, ordered_objects},
-    state::{Workloads, copy::Target, exposure::RESOLVE_EVERY},
+    state::{Workloads, chore::Chore, copy::Target, exposure::RESOLVE_EVERY},
     status::{Reporter, findings::WATCH_FAILED},
 };
 use crate::{cluster::agenda::Next, seal::SealError};
@@ -122,13 +122,16 @@ impl Rounds<'_> {
         let tasks = tasks::of(&verified);
         let ordered = ordered_objects(&verified);
         let warning = stale_addresses(&verified);
-        let copy_target = Target::of(&verified);
+        let (copy_target, chore) = (Target::of(&verified), Chore::of(&verified));
 
         let mut built = build(verified);
         self.copies.free_the_node(&mut built).await;
         let findings = Box::pin(self.host.apply(built)).await;
 
         self.workloads.learn_copy(key, copy_target);
+        if self.workloads.learn_chore(key, chore) {
+            self.copies.chores.mark(key.clone());
+        }
         let resolves = self.workloads.resolve_targets(key, self.live).await;
         let checks_pods = self
             .reporter

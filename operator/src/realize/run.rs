@@ -121,6 +121,7 @@ pub async fn run(
         cluster,
         ledger,
         agenda,
+        chores: Agenda::new(),
         objects,
         inventories,
         workloads,
@@ -236,6 +237,7 @@ pub async fn run(
             stop.run_until_cancelled(ask_about_strays(ledger, inventories)),
             gates.check_gates(stop).boxed(),
             stop.run_until_cancelled(copies.poll_copies().boxed()),
+            copies.do_chores(stop).boxed(),
         );
     };
     // The objects of the readable inventories stop with the lease, also while another inventory cannot be read.

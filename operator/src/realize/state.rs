@@ -1,8 +1,9 @@
 //! This process's memory of each workload. A restart loses it, and the next round rebuilds it.
 //!
-//! [`record`] has the applied objects, [`exposure`] the targets of host names, [`copy`] the state of the copy of the data, and
-//! [`revision`] the test of a revision.
+//! [`record`] has the applied objects, [`exposure`] the targets of host names, [`copy`] the state of the copy of the data, [`chore`] the
+//! snapshots and saves of that data, and [`revision`] the test of a revision.
 
+pub(super) mod chore;
 pub(super) mod copy;
 pub(super) mod exposure;
 pub(super) mod record;
@@ -18,7 +19,9 @@ use hanse_core::{
 use parking_lot::Mutex;
 use tokio::{sync::Notify, time::Instant};
 
-use self::{copy::Watched, exposure::Exposure, record::Record, revision::Revision};
+use self::{
+    chore::Progress, copy::Watched, exposure::Exposure, record::Record, revision::Revision,
+};
 use super::build::verify::Verified;
 
 /// Everything that this process remembers of one workload.
@@ -33,6 +36,7 @@ pub(super) struct WorkloadState {
     pub(super) unready_since: Option<Instant>,
     exposure: Option<Box<Exposure>>,
     pub(super) copy: Option<Box<Watched>>,
+    chore: Option<Box<Progress>>,
     pub(super) unschedulable: Option<Unschedulable>,
     /// The removal under way, which needs no further certificate.
     pub(super) certified_removal: Option<Removal>,

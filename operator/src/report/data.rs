@@ -36,6 +36,7 @@ pub(super) fn status(slice: &Slice, owned: &OwnedWorkload, now: &Time) -> Option
         epoch: count(lineage.epoch_under(lease.epoch()).0),
         consistency: match owned.spec.data.as_ref()?.consistency {
             Consistency::Paused => "Paused",
+            Consistency::Snapshot => "Snapshot",
             _ => owned.spec.driver()?.consistency,
         }
         .to_owned(),
@@ -65,7 +66,17 @@ fn copy(owned: &OwnedWorkload, name: &MemberName, host: &HostStanding, now: &Tim
         ))
     });
     let message = if owned.rejoins(name) {
-        "it cannot continue, and follows again by itself once its member is up and the primary is ready".to_owned()
+        let waits = report.problem.as_deref();
+        let waits = waits.filter(|_| {
+            owned
+                .spec
+                .driver()
+                .is_some_and(|driver| driver.custom_kind.is_some())
+        });
+        format!(
+            "it cannot continue, and follows again by itself once its member is up and the primary is ready{}",
+            waits.map(|cause| format!("; {cause}")).unwrap_or_default()
+        )
     } else if is_diverged {
         format!(
             "it may have writes that the primary lacks; `kubectl hanse resync WORKLOAD {name}` deletes them, and `kubectl hanse promote WORKLOAD {name}` starts them"
@@ -125,6 +136,10 @@ fn with_current_copies(
             "the synchronous set has changed: until a follower has caught up, a failover needs {member}"
         );
         return Finding::new(PROTECTED, false, "QuorumPending", message);
+    }
+    if let Some((member, cause)) = owned.silent_witness() {
+        let message = format!("a failover needs the database in {member}: {cause}");
+        return Finding::new(PROTECTED, false, "CopyFailing", message);
     }
     let members: Vec<_> = members.iter().map(|name| name.as_str()).collect();
     let (members, most) = (members.join(", "), rules.max_loss().as_secs());

@@ -14,6 +14,8 @@ mod driver;
 mod guard;
 mod quorum;
 mod sample;
+mod saved_database;
+mod snapshot;
 #[cfg(test)]
 mod tests;
 mod volumes;
@@ -30,6 +32,8 @@ pub use self::{
     guard::{DATA_NODE_LABEL, waits_for_a_node, with_running_guard},
     quorum::{LogPosition, Quorum, QuorumOrders},
     sample::{LogSample, Sample},
+    saved_database::SavedDatabase,
+    snapshot::{SNAPSHOT_LABEL, Snapshot},
 };
 pub(crate) use self::{decision::Choice, quorum::Duty};
 pub use crate::workload::TEMPLATE_CLAIM_ANNOTATION;
@@ -206,6 +210,20 @@ pub enum KeptFor {
 }
 
 impl CopyReport {
+    /// The report of a member that has saved its diverged database at `as_of`, in seconds since 1970.
+    #[must_use]
+    pub fn of_saved_database(as_of: u64) -> Self {
+        let saved = OlderCopy {
+            as_of,
+            files: 0,
+            reason: KeptFor::Replaced,
+        };
+        Self {
+            older: vec![saved],
+            ..Self::default()
+        }
+    }
+
     /// Whether it needs a part of the log that the primary has removed.
     pub(crate) fn has_missed_log(&self, primary: &Self) -> bool {
         !self.is_current && (1..primary.log_start).contains(&self.position)

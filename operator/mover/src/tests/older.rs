@@ -177,3 +177,17 @@ fn a_resync_frees_the_saved_files() {
         assert_eq!(kept(&replica), expected);
     }
 }
+
+#[test]
+fn a_database_is_saved_once_for_each_order_and_the_last_three_copies_stay() {
+    let site = Site::new();
+    assert!(crate::save_database(&site.paths, 1).is_err());
+    for epoch in [1, 2, 2, 3, 4, 4] {
+        site.write(&format!("pgdata/{epoch}"), "rows");
+        crate::save_database(&site.paths, epoch).unwrap();
+    }
+    let older = site.store().state().older;
+    let files: Vec<_> = older.iter().map(|copy| copy.listed.files).collect();
+    assert_eq!(files, [2, 3, 4]);
+    assert_eq!(site.files(FileType::Snapshot).len(), 3);
+}

@@ -11,7 +11,8 @@ use hanse_core::{
     id::{Epoch, WorkloadKey},
 };
 use kube::api::ListParams;
-use reqwest::{Method, redirect::Policy};
+use reqwest::{RequestBuilder, redirect::Policy};
+use serde_json::Value;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -37,20 +38,40 @@ struct Poll {
     handover: Option<Epoch>,
 }
 
+/// The client for requests to the pods that copy data.
+pub(super) fn pod_client() -> Option<reqwest::Client> {
+    let builder = http_builder()
+        .redirect(Policy::none())
+        .no_proxy()
+        .pool_max_idle_per_host(0)
+        .connect_timeout(CONNECT_WITHIN)
+        .timeout(ANSWER_WITHIN);
+    let built = builder.tls_certs_only([]).build();
+    built
+        .inspect_err(|error| warn!(%error, "cannot call the pods that copy data"))
+        .ok()
+}
+
+/// Selects the running pods with these labels.
+pub(super) fn running(selector: &str) -> ListParams {
+    ListParams::default()
+        .labels(selector)
+        .fields("status.phase=Running")
+}
+
+/// The address of a pod that stays. The operator calls no pod in the network of a node.
+pub(super) fn address_of(pod: &Value) -> Option<IpAddr> {
+    if !pod["metadata"]["deletionTimestamp"].is_null() || pod["spec"]["hostNetwork"] == true {
+        return None;
+    }
+    pod["status"]["podIP"].as_str()?.parse().ok()
+}
+
 impl Copies<'_> {
     /// Polls until it is dropped.
     pub(crate) async fn poll_copies(&self) {
         self.workloads.copy_added.notified().await;
-        let builder = http_builder()
-            .redirect(Policy::none())
-            .no_proxy()
-            .pool_max_idle_per_host(0)
-            .connect_timeout(CONNECT_WITHIN)
-            .timeout(ANSWER_WITHIN);
-        let http = match builder.tls_certs_only([]).build() {
-            Ok(http) => http,
-            Err(error) => return warn!(%error, "cannot poll the copies of data"),
-        };
+        let Some(http) = pod_client() else { return };
         // A slow pod delays no poll of another pod.
         let mut polls = FuturesUnordered::new();
         loop {
@@ -121,10 +142,10 @@ impl Copies<'_> {
         let pod = SocketAddr::new(address, probe.port);
         if let Some((path, epoch)) = probe.copy_now.zip(poll.handover) {
             let url = format!("http://{pod}{path}?handover={}", epoch.0);
-            self.request(http, Method::POST, &url).await;
+            self.request(http.post(url)).await;
         }
         let metrics = self
-            .request(http, Method::GET, &format!("http://{pod}/metrics"))
+            .request(http.get(format!("http://{pod}/metrics")))
             .await;
         let metrics = metrics.ok_or_else(|| {
             format!(
@@ -136,17 +157,11 @@ impl Copies<'_> {
     }
 
     /// The body of a successful answer of at most [`MAX_METRICS_BYTES`].
-    async fn request(&self, http: &reqwest::Client, method: Method, url: &str) -> Option<String> {
+    pub(super) async fn request(&self, request: RequestBuilder) -> Option<String> {
         if let PodAccess::Simulated(answer) = &self.cluster.pods {
-            return answer(url);
+            return answer(request.build().ok()?.url().as_str());
         }
-        let mut answer = http
-            .request(method, url)
-            .send()
-            .await
-            .ok()?
-            .error_for_status()
-            .ok()?;
+        let mut answer = request.send().await.ok()?.error_for_status().ok()?;
         let mut body = Vec::new();
         while let Some(chunk) = answer.chunk().await.ok()? {
             body.extend(chunk);
@@ -159,20 +174,15 @@ impl Copies<'_> {
 
     /// The address of the pod, and whether it is ready.
     async fn find_pod(&self, target: &Target) -> Result<(IpAddr, bool), String> {
-        let which = ListParams::default()
-            .labels(&target.selector)
-            .fields("status.phase=Running");
+        let which = running(&target.selector);
         let pods = self.objects.pods(&target.namespace, &which).await;
         let pods = pods.map_err(|error| format!("its pods cannot be listed: {error}"))?;
         pods.iter()
-            .filter(|pod| {
-                pod["metadata"]["deletionTimestamp"].is_null() && pod["spec"]["hostNetwork"] != true
-            })
             .find_map(|pod| {
                 let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
                 let is_ready =
                     conditions.any(|found| found["type"] == "Ready" && found["status"] == "True");
-                Some((pod["status"]["podIP"].as_str()?.parse().ok()?, is_ready))
+                Some((address_of(pod)?, is_ready))
             })
             .ok_or_else(|| format!("no pod with the labels {} runs", target.selector))
     }

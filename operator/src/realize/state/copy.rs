@@ -368,6 +368,9 @@ impl Workloads {
 
     /// The report about the copy at this epoch.
     pub(crate) fn copy_report(&self, key: &WorkloadKey, epoch: Epoch) -> Option<Box<CopyReport>> {
+        if let Some(report) = self.save_report(key, epoch) {
+            return Some(report);
+        }
         self.with_copy(key, epoch, |watched| {
             let (report, _) = &watched.reported;
             let is_follower = matches!(watched.target.role, Role::Follower { .. });

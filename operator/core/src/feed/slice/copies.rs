@@ -81,8 +81,8 @@ impl OwnedWorkload {
             || self.source_copy().is_some_and(|copy| copy.commits_wait)
     }
 
-    /// Whether `data.rejoin` replaces the data in this standby. A mover first saves its files. A database goes only if it cannot have an
-    /// acknowledged write that the primary lacks.
+    /// Whether `data.rejoin` replaces the data in this standby. Its files are saved first. A database with a quorum is not saved, so it
+    /// goes only if it cannot have an acknowledged write that the primary lacks.
     #[must_use]
     pub fn rejoins(&self, name: &MemberName) -> bool {
         if !self.spec.data.as_ref().is_some_and(|data| data.rejoins()) {
@@ -103,8 +103,22 @@ impl OwnedWorkload {
         // If no follower can stream, the primary may have been restored from an older backup.
         let has_missed_log = copies.is_some_and(|(copy, primary)| copy.has_missed_log(primary))
             && self.protection().is_ok();
-        quorum.is_some_and(|quorum| quorum.disposable.contains(name))
-            && (self.has_diverged(name) || has_missed_log)
+        let loses_nothing =
+            self.saves_databases() || quorum.is_some_and(|quorum| quorum.disposable.contains(name));
+        loses_nothing && (self.has_diverged(name) || has_missed_log)
+    }
+
+    fn saves_databases(&self) -> bool {
+        let rules = self.spec.data.as_ref();
+        rules.is_some_and(|rules| rules.saves_databases())
+    }
+
+    /// Whether a member has the order to save its database, and has not reported the saved copy.
+    fn is_saving(&self, name: &MemberName, host: &HostStanding) -> bool {
+        let lineage = self.lineage.as_ref();
+        lineage.is_some_and(|lineage| lineage.consents.save.contains(name))
+            && self.spec.has_database()
+            && host.copy().is_none_or(|copy| copy.older.is_empty())
     }
 
     /// The standbys whose data is to be replaced now, each with its epoch.
@@ -112,7 +126,7 @@ impl OwnedWorkload {
         let living = self
             .hosts
             .iter()
-            .filter(|(_, host)| host.standby && host.lease_held);
+            .filter(|(name, host)| host.standby && host.lease_held && !self.is_saving(name, host));
         let due = living.filter(|(name, _)| self.rejoins(name) && self.has_sound_primary());
         due.map(|(name, host)| (name, host.epoch))
     }
@@ -121,6 +135,13 @@ impl OwnedWorkload {
     #[must_use]
     pub fn sole_witness(&self) -> Option<&MemberName> {
         self.lineage.as_ref()?.quorum.as_ref()?.leaving.first()
+    }
+
+    /// A follower of the synchronous set whose database does not answer, with the cause. A failover would wait for its position.
+    #[must_use]
+    pub fn silent_witness(&self) -> Option<(&MemberName, &str)> {
+        let mut names = self.lineage.as_ref()?.quorum.as_ref()?.names.iter();
+        names.find_map(|name| Some((name, self.hosts.get(name)?.copy()?.problem.as_deref()?)))
     }
 
     /// The standbys that copy its data.

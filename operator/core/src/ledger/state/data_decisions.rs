@@ -113,6 +113,13 @@ impl State {
                 "the operator of {member} cannot save its files: upgrade it"
             ));
         }
+        let rules = self
+            .workloads
+            .get(key)
+            .and_then(|row| row.spec.data.as_ref());
+        if rules.is_some_and(|rules| rules.saves_databases()) && !self.orders(key, &member).saves {
+            return self.order_to_save(index, key, member, epoch);
+        }
         self.resync_safely(index, key, member.clone(), epoch)?;
         if let Some(lineage) = self.lineage_mut(key)
             && lineage.consents.discard.contains_key(&member)
@@ -120,6 +127,24 @@ impl State {
             lineage.consents.save.insert(member);
         }
         self.update_quorum(index, key);
+        Ok(())
+    }
+
+    /// The first of the two steps by which a database with acknowledged writes rejoins. The fence stops a diverged database.
+    fn order_to_save(
+        &mut self,
+        index: u64,
+        key: &WorkloadKey,
+        member: MemberName,
+        epoch: Epoch,
+    ) -> Result<(), Rejection> {
+        self.check_resync(key, &member, epoch)?;
+        self.prepared
+            .insert(key.clone(), member.clone(), Epoch(index));
+        if let Some(lineage) = self.lineage_mut(key) {
+            lineage.diverged.insert(member.clone());
+            lineage.consents.save.insert(member);
+        }
         Ok(())
     }
 
@@ -194,16 +219,14 @@ impl State {
         loss.is_some() && rules.and_then(|rules| rules.accept_loss) == loss
     }
 
-    /// Lets the primary's data replace a standby's. A mover keeps its files until the new copy is complete.
-    pub(super) fn resync_safely(
-        &mut self,
-        index: u64,
+    fn check_resync(
+        &self,
         key: &WorkloadKey,
-        member: MemberName,
+        member: &MemberName,
         epoch: Epoch,
     ) -> Result<(), Rejection> {
-        let is_source = self.lineage(key).is_some_and(|row| row.source == member);
-        if is_source || self.prepared.get(key, &member) != Some(&epoch) {
+        let is_source = self.lineage(key).is_some_and(|row| row.source == *member);
+        if is_source || self.prepared.get(key, member) != Some(&epoch) {
             return invalid(format!(
                 "the copy in {member} has changed meanwhile: look at its status again"
             ));
@@ -213,12 +236,12 @@ impl State {
                 "its primary is lost or is being replaced, so {member} may have the last good copy"
             ));
         }
-        if !self.holds_lease(&member) || self.removals.get(key, &member).is_some() {
+        if !self.holds_lease(member) || self.removals.get(key, member).is_some() {
             return invalid(format!(
                 "{member} is lost or has not stopped yet: try again"
             ));
         }
-        let Some(spec) = self.workloads.get(key).map(|row| row.spec.clone()) else {
+        let Some(spec) = self.workloads.get(key).map(|row| &row.spec) else {
             return Ok(());
         };
         let driven = spec.manifests.iter().find(|found| spec.is_driven(found));
@@ -227,11 +250,27 @@ impl State {
                 "{member} must delete its Cluster, but {why}: remove that annotation first"
             ));
         }
+        Ok(())
+    }
+
+    /// Lets the primary's data replace a standby's. A mover keeps its files until the new copy is complete.
+    pub(super) fn resync_safely(
+        &mut self,
+        index: u64,
+        key: &WorkloadKey,
+        member: MemberName,
+        epoch: Epoch,
+    ) -> Result<(), Rejection> {
+        self.check_resync(key, &member, epoch)?;
         // The owner takes the primary's data for good, so no later loss of its claims may start it empty.
         if let Some(lineage) = self.lineage_mut(key) {
             lineage.consents.adopt = None;
         }
-        let has_mover = spec.data.as_ref().map(|data| data.driver) == Some(DataDriver::Volumes);
+        let rules = self
+            .workloads
+            .get(key)
+            .and_then(|row| row.spec.data.as_ref());
+        let has_mover = rules.map(|rules| rules.driver) == Some(DataDriver::Volumes);
         let row = self.members.get(&member);
         if !has_mover || row.is_some_and(|row| row.level < Level::SAFE_DATA) {
             self.resync(index, key, member);

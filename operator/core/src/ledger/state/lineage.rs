@@ -263,6 +263,7 @@ impl State {
         self.prepared.remove(key, &member);
         if let Some(lineage) = self.lineage_mut(key) {
             lineage.diverged.remove(&member);
+            lineage.consents.save.remove(&member);
         }
         self.require_removal(index, (member, true), key, Keep::Nothing);
     }

@@ -45,7 +45,7 @@ pub(super) static DRIVER: Driver = Driver {
 };
 
 /// The user of the official images.
-const POSTGRES_USER: u64 = 26;
+pub(super) const POSTGRES_USER: u64 = 26;
 
 /// The name of the external cluster that followers stream from.
 const SOURCE: &str = "hanse-source";

@@ -39,7 +39,8 @@ pub enum DataDecision {
         /// The time of that copy, in seconds since 1970.
         as_of: u64,
     },
-    /// A resync for `data.rejoin`, in which a mover first saves its files.
+    /// A resync for `data.rejoin`, in which a mover first saves its files. A database without a quorum takes two of these decisions: the
+    /// first has it saved, and the second has it cloned anew.
     Rejoin {
         /// The `epoch` of that copy in `status.data.copies`.
         epoch: Epoch,
@@ -66,7 +67,7 @@ pub struct Consents {
     /// The followers whose files the next copy may replace, each with the entry that allowed it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) discard: BTreeMap<MemberName, Epoch>,
-    /// The followers in `discard` that first save their files as an older copy.
+    /// The followers in `discard` that first save their files as an older copy, and the diverged databases that are being saved.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) save: BTreeSet<MemberName>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -117,7 +118,7 @@ pub struct Orders {
     /// The entry that lets the next copy replace the files of this follower, once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub discard: Option<Epoch>,
-    /// Whether the follower first saves these files as an older copy.
+    /// Whether the follower first saves these files as an older copy, or the host saves its diverged database.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub saves: bool,
     /// The older copy that this primary starts with.

@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::{Orders, Role};
+use super::{Orders, Role, snapshot::SNAPSHOT_KIND, volumes::CLAIM};
 use crate::{
     id::WorkloadKey,
     workload::{
-        DataDriver, FenceImage, GroupKind, HealthRule, Manifest, SCALE_ANNOTATION, ServicePort,
-        ServiceShape, SpecError, WorkloadSpec,
+        Consistency, DataDriver, FenceImage, GroupKind, HealthRule, Manifest, SCALE_ANNOTATION,
+        ServicePort, ServiceShape, SpecError, WorkloadSpec,
     },
 };
 
@@ -135,7 +135,12 @@ impl WorkloadSpec {
                 .iter()
                 .chain(driver.added_kinds)
         });
-        kinds.map(|(group, kind)| GroupKind {
+        let of_settings: &[_] = match &self.data {
+            Some(rules) if rules.consistency == Consistency::Snapshot => &[SNAPSHOT_KIND],
+            Some(rules) if rules.saves_databases() => &[("batch", "Job"), ("", CLAIM)],
+            Some(_) | None => &[],
+        };
+        kinds.chain(of_settings).map(|(group, kind)| GroupKind {
             group: (*group).to_owned(),
             kind: (*kind).to_owned(),
         })
@@ -234,6 +239,12 @@ pub(super) fn object_at<'a>(mut value: &'a mut Value, path: &[&str]) -> &'a mut 
         *value = json!({});
     }
     value
+}
+
+/// The `ownerReferences` by which the garbage collector deletes an object together with `owner`.
+pub(super) fn owned_by(api_version: &str, kind: &str, owner: &Value) -> Value {
+    let metadata = &owner["metadata"];
+    json!([{"apiVersion": api_version, "kind": kind, "name": metadata["name"], "uid": metadata["uid"]}])
 }
 
 /// Inserts `item` at the start of the list `field` of `object`.

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{
     Orders, Role,
-    driver::{DATA_LABEL, Driver, Probe, Site, object_at, object_name},
+    driver::{DATA_LABEL, Driver, Probe, Site, object_at, object_name, prepend},
     guard::{self, DATA_NODE_LABEL, NODE, REQUIRED, beside},
 };
 use crate::{
@@ -44,13 +44,13 @@ pub(super) static DRIVER: Driver = Driver {
     consistency: "Live",
 };
 
-const CLAIM: &str = "PersistentVolumeClaim";
+pub(super) const CLAIM: &str = "PersistentVolumeClaim";
 const MAX_CLAIMS: usize = 16;
 const MOVER_WAVE: u8 = LAST_PASSIVE_WAVE + 1;
 
 /// The store holds the last good copy beside the next, each compressed.
-const STORE_FACTOR: u64 = 2;
-const MEBIBYTE: u64 = 1 << 20;
+pub(super) const STORE_FACTOR: u64 = 2;
+pub(super) const MEBIBYTE: u64 = 1 << 20;
 
 /// A claim to copy.
 struct Claim<'a> {
@@ -125,10 +125,13 @@ fn check(spec: &WorkloadSpec) -> Result<(), String> {
             "starts its mover in wave {MOVER_WAVE}: give {early} a later wave"
         ));
     }
-    let is_paused = spec
-        .data
-        .as_ref()
-        .is_some_and(|data| data.consistency == Consistency::Paused);
+    if consistency(spec) == Consistency::Snapshot && claims.len() > 1 {
+        return Err(format!(
+            "with `consistency: Snapshot` copies one claim, not {}, because their snapshots would be of different moments: use `Paused`",
+            claims.len()
+        ));
+    }
+    let is_paused = consistency(spec) == Consistency::Paused;
     let mut unfenced = application_pods(spec).filter(|(manifest, _)| {
         manifest.object()["metadata"]["annotations"][STOP_ANNOTATION] == "None"
     });
@@ -146,6 +149,11 @@ fn check(spec: &WorkloadSpec) -> Result<(), String> {
         )),
         None => Ok(()),
     }
+}
+
+fn consistency(spec: &WorkloadSpec) -> Consistency {
+    let rules = spec.data.as_ref();
+    rules.map(|rules| rules.consistency).unwrap_or_default()
 }
 
 fn endpoint(_: &WorkloadSpec, key: &WorkloadKey) -> (String, Value) {
@@ -195,8 +203,13 @@ pub(super) fn obey(object: &mut Value, site: &Site<'_>, orders: &Orders) {
         }
         if let Some(rewind) = &orders.rewind {
             let order = format!("{} {}", rewind.epoch.0, rewind.as_of);
-            pod["spec"]["containers"][0]["env"] =
-                json!([{"name": "HANSE_MOVER_REWIND", "value": order}]);
+            let variable = json!({"name": "HANSE_MOVER_REWIND", "value": order});
+            prepend(&mut pod["spec"]["containers"][0], "env", variable);
+        }
+        // The restart that a change causes lets the garbage collector delete the last snapshot.
+        if consistency(site.spec) == Consistency::Snapshot {
+            let variable = json!({"name": "HANSE_MOVER_SNAPSHOTS", "value": "true"});
+            prepend(&mut pod["spec"]["containers"][0], "env", variable);
         }
     }
 }
@@ -283,11 +296,14 @@ fn mover_pod(site: &Site<'_>, claims: &[Claim<'_>]) -> Value {
         .data
         .as_ref()
         .map_or(0, |it| it.interval().as_secs());
+    // The application waits while the mover works in a pause.
+    let is_awaited = consistency(site.spec) == Consistency::Paused && site.role.serves();
+    let cpu = if is_awaited { "100m" } else { "10m" };
     let container = json!({
         "name": "mover", "image": site.image.image, "volumeMounts": mounts, "securityContext": security(site.spec),
         "args": ["mover", format!("--role={role}"), format!("--source={name}:{}", DRIVER.port), format!("--interval={interval}s")],
         "readinessProbe": {"httpGet": {"path": "/readyz", "port": DRIVER.probe.port}, "periodSeconds": 1, "timeoutSeconds": 3},
-        "resources": {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"memory": "1Gi"}},
+        "resources": {"requests": {"cpu": cpu, "memory": "64Mi"}, "limits": {"memory": "1Gi"}},
     });
     let mut pod = json!({
         "containers": [container], "volumes": volumes, "automountServiceAccountToken": false, "enableServiceLinks": false,

@@ -89,6 +89,8 @@ pub enum Consistency {
     Live,
     /// At one moment, for which the fences stop the application's processes.
     Paused,
+    /// From a `VolumeSnapshot`.
+    Snapshot,
 }
 
 /// The numbers of older copies to keep.
@@ -143,6 +145,11 @@ impl DataRules {
             .map_or_else(|| self.has_quorum(), |rejoin| rejoin == Rejoin::Automatic)
     }
 
+    /// Whether a Job saves the files of a diverged database before that database is cloned anew.
+    pub(crate) fn saves_databases(&self) -> bool {
+        self.driver == DataDriver::CloudNativePG && self.rejoins() && !self.has_quorum()
+    }
+
     /// Whether it has a field that only level 4 knows.
     pub(crate) fn needs_safe_data(&self) -> bool {
         self.has_quorum()
@@ -158,7 +165,6 @@ impl DataRules {
                 "data.commit",
                 "'Local': volumes are copied at an interval, and only a database can wait for a follower",
             )),
-            DataDriver::Volumes => None,
             DataDriver::CloudNativePG if self.consistency != Consistency::Live => Some((
                 "data.consistency",
                 "absent: each copy of this driver is consistent",
@@ -167,10 +173,7 @@ impl DataRules {
                 "data.keep",
                 "absent: use the `backup` of the Cluster for older states of a database",
             )),
-            DataDriver::CloudNativePG => (self.rejoins() && !self.has_quorum()).then_some((
-                "data.rejoin",
-                "'Manual' without `data.commit: Quorum`: a new clone would delete acknowledged writes",
-            )),
+            DataDriver::Volumes | DataDriver::CloudNativePG => None,
         }
     }
 

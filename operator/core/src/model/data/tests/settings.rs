@@ -31,11 +31,8 @@ fn a_setting_that_cannot_hold_is_refused_with_its_remedy() {
             "needs `failover.fencing: Sidecar`",
         ),
         (plain(), &json!({"keep": {"last": 1}}), "use the `backup`"),
-        (
-            plain(),
-            &json!({"rejoin": "Automatic"}),
-            "would delete acknowledged writes",
-        ),
+        (plain(), &json!({"rejoin": "Automatic"}), "accepted"),
+        (files(), &json!({"consistency": "Snapshot"}), "accepted"),
         (
             database(&json!({"instances": 3})),
             &quorum,
@@ -161,4 +158,15 @@ fn a_client_of_a_local_name_gets_the_remedy() {
         web.placement.together = ["db".parse().unwrap()].into();
         assert_eq!(misuse(&web), None);
     }
+}
+
+#[test]
+fn a_snapshot_is_of_one_claim_and_needs_a_grant_for_its_kind() {
+    let mut spec = with(files(), &json!({"consistency": "Snapshot"}));
+    assert!(spec.data_kinds().any(|kind| kind.kind == "VolumeSnapshot"));
+    let size = json!({"resources": {"requests": {"storage": "1Gi"}}});
+    let claim = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "logs"}, "spec": size});
+    spec.manifests.push(claim.try_into().unwrap());
+    let refusal = spec.check(&"shop".parse().unwrap()).unwrap_err();
+    assert!(refusal.to_string().contains("use `Paused`"), "{refusal}");
 }

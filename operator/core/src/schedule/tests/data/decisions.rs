@@ -9,7 +9,7 @@ fn name(member: &str) -> MemberName {
 
 impl Federation {
     /// The rejection in words, if there is one.
-    fn decide(&mut self, decision: DataDecision) -> Option<String> {
+    pub(super) fn decide(&mut self, decision: DataDecision) -> Option<String> {
         self.index += 1;
         let decided = self.state.decide_data(self.index, &key(), decision);
         decided.err().map(|rejection| rejection.to_string())
@@ -32,7 +32,7 @@ impl Federation {
     }
 
     /// Changes the report of a follower with a copy.
-    fn amend(&mut self, member: &str, change: impl FnOnce(&mut CopyReport)) {
+    pub(super) fn amend(&mut self, member: &str, change: impl FnOnce(&mut CopyReport)) {
         let mut report = self
             .reports
             .get(&key(), &name(member))

@@ -3,7 +3,8 @@
 use super::*;
 use crate::{
     data::{DataDecision, Duty, LogPosition},
-    workload::{Commit, FencedBy},
+    slice::{Slices, Standing},
+    workload::{Commit, FencedBy, Rejoin},
 };
 
 fn name(member: &str) -> MemberName {
@@ -51,6 +52,26 @@ impl Federation {
         self.state
             .attest(self.index, &name(member), &key(), (epoch, position))
             .unwrap();
+    }
+
+    /// Decides the rejoins that the owner's operator would propose, and returns their members.
+    fn rejoin_due_copies(&mut self) -> Vec<String> {
+        let standing = Standing {
+            reports: self.reports.clone(),
+            ..Standing::default()
+        };
+        let mut slices = Slices::new(name("acme-1"), 1);
+        let mut state = self.state.clone();
+        state.federation = Some(crate::id::FederationId([1; 16]));
+        slices.advance(state.into(), standing.into());
+        let slice = slices.of(&name("acme-1")).unwrap();
+        let mut members = Vec::new();
+        for (member, epoch) in slice.workloads[&key()].due_rejoins() {
+            members.push(member.to_string());
+            let member = member.clone();
+            assert_eq!(self.decide(DataDecision::Rejoin { epoch, member }), None);
+        }
+        members
     }
 
     fn duty(&self, member: &str) -> Option<Duty> {
@@ -241,4 +262,30 @@ fn a_primary_that_is_unready_while_its_commits_wait_gets_a_follower() {
         .reports
         .insert(key(), name("acme-1"), report.into());
     assert_eq!(federation.step(), "acme-3 is ready (ready to take over)");
+}
+
+#[test]
+fn without_a_quorum_a_database_is_deleted_only_after_its_member_has_saved_it() {
+    let mut federation = Federation::with_quorum();
+    let mut spec = WorkloadSpec::clone(&federation.state.workloads.get(&key()).unwrap().spec);
+    let rules = spec.data.as_mut().unwrap();
+    (rules.commit, rules.rejoin) = (Commit::Local, Some(Rejoin::Automatic));
+    federation.in_ledger(|state| state.suppose_put(name("acme-1"), &key(), &spec).unwrap());
+    federation.come(&key(), "acme-1", PlacementPhase::Ready);
+    federation.copy("acme-2", 1);
+    federation.copy("acme-3", 1);
+    federation.amend("acme-3", |copy| copy.refuses_primary = true);
+
+    assert_eq!(federation.rejoin_due_copies(), ["acme-3"]);
+    assert_eq!(federation.role("acme-3"), Some(Role::Diverged));
+    assert!(federation.state.orders(&key(), &name("acme-3")).saves);
+    federation.copy("acme-3", 1);
+    assert_eq!(federation.rejoin_due_copies(), [""; 0]);
+    assert_eq!(federation.step(), "");
+
+    federation.amend("acme-3", |copy| *copy = CopyReport::of_saved_database(5));
+    assert_eq!(federation.rejoin_due_copies(), ["acme-3"]);
+    let removal = federation.state.removals.get(&key(), &name("acme-3"));
+    assert_eq!(removal.unwrap().keep, Keep::Nothing);
+    assert!(!federation.state.orders(&key(), &name("acme-3")).saves);
 }

@@ -1,0 +1,72 @@
+//! Runs each [`Chore`], and writes its objects.
+
+use std::sync::LazyLock;
+
+use hanse_core::{id::WorkloadKey, workload::GroupKind};
+use serde_json::Value;
+use tokio_util::sync::CancellationToken;
+
+use super::{Copies, polls::pod_client};
+use crate::{
+    cluster::{CallError, agenda::Next, applying},
+    realize::{
+        objects::{Actor, Write, id::ObjectId},
+        state::chore::Chore,
+    },
+};
+
+const CHORES_AT_ONCE: usize = 16;
+
+impl Copies<'_> {
+    /// Works until `stop`.
+    pub(crate) async fn do_chores(&self, stop: &CancellationToken) {
+        let http = &LazyLock::new(pod_client);
+        let step = |key: WorkloadKey| async move {
+            let chore = self
+                .workloads
+                .with_chore(&key, |progress| Some(progress.chore.clone()));
+            match chore {
+                Some(Chore::Snapshots(chore)) => match &**http {
+                    Some(http) => Box::pin(self.take_snapshots(http, &key, &chore)).await,
+                    None => Next::Done,
+                },
+                Some(Chore::Save(chore)) => Box::pin(self.save_database(&key, &chore)).await,
+                None => Next::Done,
+            }
+        };
+        self.chores.work(CHORES_AT_ONCE, stop, step).await;
+    }
+
+    /// Applies `object` with the rights of the workload's manifests, and returns it as the API server has it.
+    pub(super) async fn put(&self, namespace: &str, object: &Value) -> Result<Value, CallError> {
+        let actor = match self.cluster.isolation.workload_role {
+            Some(_) => Actor::Applier,
+            None => Actor::Operator,
+        };
+        let (id, how) = (id_of(namespace, object), applying());
+        self.objects
+            .write(&id, "v1", object, Write::Apply(&how), actor)
+            .await
+    }
+
+    /// The object as JSON; null if it does not exist.
+    pub(super) async fn fetch(&self, id: &ObjectId) -> Result<Value, CallError> {
+        let found = self.objects.get(id, "v1").await?;
+        Ok(serde_json::to_value(found).unwrap_or_default())
+    }
+}
+
+pub(super) fn id_of(namespace: &str, object: &Value) -> ObjectId {
+    let GroupKind { group, kind } = GroupKind::of(object);
+    let name = object["metadata"]["name"].as_str().unwrap_or_default();
+    named(namespace, (&group, &kind), name)
+}
+
+pub(super) fn named(namespace: &str, (group, kind): (&str, &str), name: &str) -> ObjectId {
+    ObjectId {
+        group: group.to_owned(),
+        kind: kind.to_owned(),
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+    }
+}

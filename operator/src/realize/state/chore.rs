@@ -1,0 +1,118 @@
+//! The work for `spec.data` that depends on the objects of a running workload, and so is not part of its rounds.
+
+use std::{collections::BTreeSet, net::IpAddr, time::Duration};
+
+use hanse_core::{
+    data::{CopyReport, Role},
+    id::{Epoch, WorkloadKey},
+    workload::Consistency,
+};
+use serde_json::Value;
+
+use super::Workloads;
+use crate::realize::{build::verify::Verified, objects::id::ObjectId};
+
+#[derive(Clone, PartialEq)]
+pub(crate) enum Chore {
+    Snapshots(Snapshots),
+    Save(Save),
+}
+
+/// Takes the snapshots that the primary's mover orders.
+#[derive(Clone, PartialEq)]
+pub(crate) struct Snapshots {
+    pub(crate) namespace: String,
+    /// A snapshot that takes longer gives no current copy.
+    pub(crate) max_loss: Duration,
+    pub(crate) hands_over: bool,
+}
+
+/// Saves a diverged database.
+#[derive(Clone, PartialEq)]
+pub(crate) struct Save {
+    pub(crate) cluster: ObjectId,
+    pub(crate) epoch: Epoch,
+    pub(crate) image: String,
+}
+
+/// A primary's mover, as long as it answers.
+#[derive(Clone)]
+pub(crate) struct Mover {
+    pub(crate) address: IpAddr,
+    /// The name and the uid of its pod.
+    pub(crate) pod: Value,
+    /// The orders that may have objects; `None` until the objects of earlier orders are deleted.
+    pub(crate) orders: Option<BTreeSet<u32>>,
+    /// The last order that got a reader. Its snapshot stays, because most storage takes the next snapshot as a difference.
+    pub(crate) base: Option<u32>,
+}
+
+pub(crate) struct Progress {
+    pub(crate) chore: Chore,
+    pub(crate) mover: Option<Mover>,
+    pub(crate) report: Option<CopyReport>,
+}
+
+impl Chore {
+    pub(crate) fn of(verified: &Verified<'_>) -> Option<Self> {
+        let (spec, placement) = (verified.spec(), verified.placement());
+        let (rules, role) = (spec.data.as_ref()?, placement.role?);
+        let namespace = &verified.consent().namespace;
+        if rules.consistency == Consistency::Snapshot && role.serves() {
+            return Some(Self::Snapshots(Snapshots {
+                namespace: namespace.clone(),
+                max_loss: rules.max_loss(),
+                hands_over: role == Role::Source,
+            }));
+        }
+        if !placement.orders.saves || role != Role::Diverged {
+            return None;
+        }
+        let mut manifests = spec.manifests.iter();
+        let cluster = manifests.find(|manifest| spec.is_driven(manifest))?;
+        Some(Self::Save(Save {
+            cluster: ObjectId::of(cluster, namespace),
+            epoch: placement.epoch,
+            image: verified.fence()?.image.image.clone(),
+        }))
+    }
+}
+
+impl Workloads {
+    /// Takes over the chore of a placement that was just applied. Returns whether that chore is new.
+    pub(crate) fn learn_chore(&self, key: &WorkloadKey, chore: Option<Chore>) -> bool {
+        let Some(chore) = chore else {
+            self.with(key, |state| state.chore.take());
+            return false;
+        };
+        self.update(key, |state| {
+            let known = state.chore.as_ref().map(|progress| &progress.chore);
+            let is_new = known != Some(&chore);
+            if is_new {
+                state.chore = Some(Box::new(Progress {
+                    chore,
+                    mover: None,
+                    report: None,
+                }));
+            }
+            is_new
+        })
+    }
+
+    /// Passes the progress of the workload's chore to `visit`. Returns `None` if the workload has no chore.
+    pub(crate) fn with_chore<T>(
+        &self,
+        key: &WorkloadKey,
+        visit: impl FnOnce(&mut Progress) -> Option<T>,
+    ) -> Option<T> {
+        self.with(key, |state| visit(state.chore.as_mut()?))
+    }
+
+    /// The report about the database that is being saved at this epoch.
+    pub(super) fn save_report(&self, key: &WorkloadKey, epoch: Epoch) -> Option<Box<CopyReport>> {
+        self.with_chore(key, |progress| match &progress.chore {
+            Chore::Save(save) if save.epoch == epoch => progress.report.clone().map(Box::new),
+            Chore::Save(_) | Chore::Snapshots(_) => None,
+        })
+    }
+}
