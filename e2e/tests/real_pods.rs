@@ -109,6 +109,22 @@ async fn a_quorum_loses_no_commit_old_primaries_rejoin_and_a_removal_is_undone()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, PostgreSQL and restic: `.ci/run data` runs it"]
+async fn three_instances_fail_over_and_the_old_primary_is_saved_before_it_rejoins() -> Result<()> {
+    let by_event = &Box::pin(data::rejoin::run()).await?[data::ORDERS.name];
+    assert_eq!(by_event["drain"].lost_writes, 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and Btrfs: `.ci/run data` runs it"]
+async fn copies_come_from_snapshots_and_a_failed_snapshot_blocks_no_drain() -> Result<()> {
+    let by_event = &Box::pin(data::snapshots::run()).await?[data::FILES.name];
+    assert_eq!(by_event["drain"].lost_writes, 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, sqlite3, Redis and git: `.ci/run data` runs it"]
 async fn each_paused_copy_of_sqlite_redis_and_git_opens() -> Result<()> {
     let figures = Box::pin(hanse_e2e::paused::run(10)).await?;

@@ -7,9 +7,11 @@ pub mod accidents;
 pub mod gray;
 mod latency;
 pub mod lossless;
+pub mod rejoin;
 pub mod rollouts;
 mod setup;
 pub mod shop;
+pub mod snapshots;
 mod writes;
 
 use std::{

@@ -81,6 +81,11 @@ impl Machine {
         switch::address(self.port)
     }
 
+    /// The directory with its disk, its logs and its kubeconfigs.
+    pub(super) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
     /// The kubelet's directory of logs: `NAMESPACE_POD_UID/CONTAINER/RESTARTS.log`.
     #[must_use]
     pub fn pod_logs(&self) -> PathBuf {

@@ -59,6 +59,8 @@ pub(super) async fn start_with(
     let kinds = [
         json!({"kind": "PersistentVolumeClaim"}),
         json!({"group": "apps", "kind": "StatefulSet"}),
+        json!({"group": "batch", "kind": "Job"}),
+        json!({"group": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot"}),
         json!({"group": "postgresql.cnpg.io", "kind": "Cluster"}),
     ];
     let grants =

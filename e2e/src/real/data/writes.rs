@@ -103,6 +103,11 @@ impl Writes {
         Ok(())
     }
 
+    /// The id of an acknowledged write that an event has lost.
+    pub(super) fn a_lost_write(&self) -> Option<&String> {
+        self.known_losses.last()
+    }
+
     pub(super) fn ensure_clients_wrote(&self, members: &[&str], since_ms: u64) -> Result<()> {
         for member in members {
             let mut writes = self.by_id.iter();
