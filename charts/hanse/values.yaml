@@ -37,7 +37,7 @@ capacity: Measured
 federation:
   # Found a new federation.
   found: false
-  # Join with this invitation. Helm stores it in the values of the release, so prefer invitationSecret.
+  # Join with this invitation. Give it with --set-file. If your values are in Git, use invitationSecret.
   invitation: ""
   # Join with the invitation in this Secret. The Secret may be deleted once the member has joined.
   invitationSecret:
@@ -144,12 +144,20 @@ rbac:
   # policies, APIServices, and `list` on every kind. Warning: an author of workloads in a namespace that may have cluster-scoped
   # objects, in any cluster of this owner, can become cluster-admin here.
   operators: false
+  # Let workloads take over running applications with volumes in this cluster: docs/federate.md. It adds an admission policy for the
+  # namespaces with the label hanse.dev/source=allowed, and the rights to create pods there and to annotate ReplicaSets.
+  sources: false
   # Namespaces whose workloads may contain cluster-scoped objects here, in addition to the namespaces labelled hanse.dev/cluster-scoped=allowed.
   # ["*"] allows all. Never applies to guests.
   clusterScopedFrom: []
   # An existing ClusterRole for the account that applies manifests, instead of the role made from the kinds above. With create: false and
   # no name here, the operator applies with its own RBAC permissions.
   workloadRole: ""
+
+# The grants of the HostingPolicy `hanse`, which lets other owners run workloads here: docs/hosting.md.
+# [{owner: beta, namespaces: ["*"], preset: Application}]
+hostingPolicy:
+  grants: []
 
 guests:
   # The CIDRs of this cluster's pods, Services and nodes, if they are not private. Guests with `egress: Public` cannot reach them.

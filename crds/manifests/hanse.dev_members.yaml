@@ -274,6 +274,9 @@ spec:
                 description: Version of the member's operator.
                 maxLength: 64
                 type: string
+              witness:
+                description: Whether the member is a witness, which has no cluster and only votes.
+                type: boolean
               workloads:
                 default: 0
                 description: Number of placements that the member hosts.

@@ -47,8 +47,8 @@ pub use member::{
     Lease, Member, MemberRole, MemberSpec, MemberStatus, Scheduling, Taint, TaintEffect,
 };
 pub use policy::{
-    Egress, Grant, GrantStatus, GrantedKind, HostingPolicy, HostingPolicySpec, HostingPolicyStatus,
-    PodSecurity, Visibility,
+    Egress, Grant, GrantPreset, GrantStatus, GrantedKind, HostingPolicy, HostingPolicySpec,
+    HostingPolicyStatus, PodSecurity, Visibility,
 };
 pub use question::{Loss, Question};
 pub use workload::{
@@ -60,7 +60,7 @@ pub use workload::{
     PatchOperation, PatchOperator, Placement, PlacementMode, PlacementState, PlacementStatus,
     Preference, PricePreference, PrometheusGate, Rebalance, Reference, ReferenceKind, ReplicasAt,
     Requirements, RevisionStatus, Rollout, RolloutGates, RolloutHost, RolloutHostState,
-    RolloutPhase, RolloutStage, RolloutStatus, ScaledObject, Spread, StandbyStatus, SurgeWhen,
-    Survives, Toleration, TrafficPolicy, TrafficProbe, TrafficRoute, TrafficStatus, TrafficTarget,
-    UpdateRules, VolumePolicy, Volumes, Weight,
+    RolloutPhase, RolloutStage, RolloutStatus, ScaledObject, Source, Spread, StandbyStatus,
+    SurgeWhen, Survives, Toleration, TrafficPolicy, TrafficProbe, TrafficRoute, TrafficStatus,
+    TrafficTarget, UpdateRules, VolumePolicy, Volumes, Weight,
 };

@@ -181,6 +181,9 @@ pub struct MemberStatus {
     /// when its operator is down for longer than the lease duration.
     #[serde(default)]
     pub standby: bool,
+    /// Whether the member is a witness, which has no cluster and only votes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub witness: bool,
     /// Version of the member's operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

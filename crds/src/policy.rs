@@ -90,6 +90,7 @@ impl HostingPolicySpec {
 #[x_kube(validation = Rule::new("!has(self.__namespace__) || (self.owner != '*' && size(self.namespaces) == 1 && !('*' in self.namespaces))")
     .message("`namespace` must not be set unless the grant names exactly one owner and one namespace, neither of them '*'")
     .field_path(".namespace"))]
+#[x_kube(validation = Rule::new("has(self.kinds) || has(self.preset)").message("a grant must have `kinds` or `preset`"))]
 #[serde(rename_all = "camelCase")]
 pub struct Grant {
     /// Name of the grant, unique within the policy and used in the status. Unnamed grants appear in the status as
@@ -104,7 +105,12 @@ pub struct Grant {
     #[schemars(length(min = 1, max = 64), inner(length(min = 1, max = 63), regex(pattern = DNS_LABEL_OR_ALL)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub namespaces: BTreeSet<String>,
-    /// The kinds of objects that may be created here, 1 to 64.
+    /// Allows a set of kinds in addition to `kinds`. `Application`: `ConfigMap`, `CronJob`, `Deployment`, `HorizontalPodAutoscaler`, `Job`,
+    /// `PersistentVolumeClaim`, `PodDisruptionBudget`, `Secret`, `Service`, `ServiceAccount`, `StatefulSet` and `VolumeSnapshot`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preset: Option<GrantPreset>,
+    /// The kinds of objects that may be created here, 1 to 64. Required without `preset`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["group".into(), "kind".into()]))]
     pub kinds: Vec<GrantedKind>,
@@ -191,6 +197,40 @@ pub struct Grant {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6), regex(pattern = DURATION))]
     pub notice_period: Option<String>,
+}
+
+/// A set of kinds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub enum GrantPreset {
+    /// The kinds of a usual application, without the kinds that claim a host name or widen its network.
+    Application,
+}
+
+impl Grant {
+    /// The group and the name of each kind in `preset` and in `kinds`.
+    pub fn all_kinds(&self) -> impl Iterator<Item = (&str, &str)> {
+        // A grant is a consent, so a release must never add a kind to this list.
+        let preset: &[_] = match self.preset {
+            Some(GrantPreset::Application) => &[
+                ("", "ConfigMap"),
+                ("", "PersistentVolumeClaim"),
+                ("", "Secret"),
+                ("", "Service"),
+                ("", "ServiceAccount"),
+                ("apps", "Deployment"),
+                ("apps", "StatefulSet"),
+                ("autoscaling", "HorizontalPodAutoscaler"),
+                ("batch", "CronJob"),
+                ("batch", "Job"),
+                ("policy", "PodDisruptionBudget"),
+                ("snapshot.storage.k8s.io", "VolumeSnapshot"),
+            ],
+            None => &[],
+        };
+        let named = self.kinds.iter().map(|kind| (&*kind.group, &*kind.kind));
+        preset.iter().copied().chain(named)
+    }
 }
 
 /// Egress allowed for the pods of a guest.

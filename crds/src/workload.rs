@@ -13,6 +13,7 @@ mod preference;
 mod reference;
 mod rollout;
 mod selector;
+mod source;
 mod status;
 mod traffic;
 
@@ -34,6 +35,7 @@ pub use rollout::{
     RolloutHostState, RolloutPhase, RolloutStage, RolloutStatus,
 };
 pub use selector::{LabelExpression, LabelOperator, MemberSelector};
+pub use source::Source;
 pub use status::{
     Exclusion, FederatedWorkloadStatus, Fencing, PlacementState, PlacementStatus, StandbyStatus,
     Survives,
@@ -44,7 +46,7 @@ use crate::schema;
 
 /// `placement.replicas` is a number for one manifest with replicas, unless `placement.scales` names it. Zero is for all.
 const ONE_SCALES: &str = "!has(self.placement) || !has(self.placement.replicas) || self.placement.replicas == 0 \
-    || has(self.placement.scales) \
+    || has(self.placement.scales) || !has(self.manifests) \
     || self.manifests.filter(it, (it.kind in ['Deployment', 'ReplicaSet', 'StatefulSet'] && it.apiVersion == 'apps/v1') \
     || (it.kind == 'ReplicationController' && it.apiVersion == 'v1')).size() <= 1";
 
@@ -52,6 +54,13 @@ const ONE_SCALES: &str = "!has(self.placement) || !has(self.placement.replicas) 
 const NAMES_NOT_ITSELF: &str = "!has(self.spec.placement) || \
     !(has(self.spec.placement.together) && self.metadata.name in self.spec.placement.together || \
       has(self.spec.placement.apart) && self.metadata.name in self.spec.placement.apart)";
+
+const DATA_IS_SINGLE: &str = "!has(self.data) || has(self.placement) && has(self.placement.mode) && self.placement.mode == 'Single'";
+
+/// The operator could not tell these values from their absence, for which it has defaults.
+const DATA_HAS_STANDBY: &str = "!has(self.data) || !has(self.failover) || !has(self.failover.standby) || self.failover.standby > 0";
+const DATA_HAS_FENCE: &str = "!has(self.data) || !has(self.failover) || !has(self.failover.fencing) || self.failover.fencing == 'Sidecar' \
+    || self.data.driver == 'Volumes' && (!has(self.data.consistency) || self.data.consistency != 'Paused')";
 
 /// Desired state of the workload: unmodified Kubernetes manifests and a placement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
@@ -101,6 +110,18 @@ const NAMES_NOT_ITSELF: &str = "!has(self.spec.placement) || \
         description = "Placement epoch. Increases with every move."
     ),
     printcolumn(
+        name = "Protected",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Protected\")].status",
+        description = "Whether a failover would keep the data; empty without volumes."
+    ),
+    printcolumn(
+        name = "Hostname",
+        type_ = "string",
+        json_path = ".spec.traffic[0].host",
+        description = "The first host name."
+    ),
+    printcolumn(
         name = "Age",
         type_ = "date",
         json_path = ".metadata.creationTimestamp"
@@ -133,11 +154,16 @@ const NAMES_NOT_ITSELF: &str = "!has(self.spec.placement) || \
 #[x_kube(validation = Rule::new(ONE_SCALES)
     .message("`scales` must name the manifest that `replicas` is about: several have replicas")
     .field_path(".placement.scales"))]
+#[x_kube(validation = Rule::new("has(self.manifests) || has(self.source)").message("a workload must have `manifests` or `source`"))]
+#[x_kube(validation = Rule::new(DATA_IS_SINGLE).message("with `data`, `placement.mode` must be `Single`: data has one writer"))]
+#[x_kube(validation = Rule::new(DATA_HAS_STANDBY).message("with `data`, `failover.standby` must be at least 1: the standbys keep the copies"))]
+#[x_kube(validation = Rule::new(DATA_HAS_FENCE).message("with driver `CloudNativePG` or `consistency: Paused`, `failover.fencing` must be `Sidecar`"))]
 #[serde(rename_all = "camelCase")]
 pub struct FederatedWorkloadSpec {
     /// Kubernetes objects to create in every host, 1 to 256. They are applied in waves by kind, and in list order within a
     /// wave. The annotation `hanse.dev/wave` assigns an object to another wave. Hanse changes only the replica count for
-    /// each host and the fields that `overrides` sets.
+    /// each host and the fields that `overrides` sets. With `source`, Hanse writes this field and `references`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::manifests")]
     pub manifests: Vec<serde_json::Value>,
     /// Replica count and scheduling constraints. By default, the replicas in the manifests are divided among all eligible members.
@@ -206,7 +232,7 @@ pub struct FederatedWorkloadSpec {
     pub traffic: Vec<TrafficRoute>,
 
     /// Makes the standbys of a `Single` workload keep copies of its data, so that the data follows a move or a failover. It needs
-    /// `failover.standby` and gateways.
+    /// gateways. `failover.standby` then defaults to 1, and `failover.fencing` to `Sidecar` for a database or a paused copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<DataRules>,
 
@@ -214,6 +240,11 @@ pub struct FederatedWorkloadSpec {
     /// this field an edit reaches all hosts at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,
+
+    /// Takes over an application that already runs, in place and without a restart. Helm or a `GitOps` tool goes on deploying it in that
+    /// member, and the other members follow. `kubectl hanse federate` writes this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<Source>,
 }
 
 /// A health check for objects of a kind, as CEL expressions over `object`, the live object in its host.

@@ -323,7 +323,13 @@ fn every_column_reads_a_field_that_exists() {
                 .json_path
                 .replace("[*]", "[]")
                 .replace("[?(@.type==\"Ready\")]", "[]");
-            let path = path.replace("[?(@.type==\"Published\")]", "[]");
+            let path = [
+                "[?(@.type==\"Published\")]",
+                "[?(@.type==\"Protected\")]",
+                "[0]",
+            ]
+            .iter()
+            .fold(path, |path, filter| path.replace(filter, "[]"));
             assert!(
                 path.starts_with(".metadata.") || paths.contains(&path),
                 "{}: {path}",

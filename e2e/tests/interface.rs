@@ -106,7 +106,10 @@ fn add_flags(lines: &mut Interface, program: &Path, command: &[&str]) -> Result<
         let mut words = line.split([' ', ',']).filter(|word| !word.is_empty());
         match line.len() - line.trim_start().len() {
             0 if !line.is_empty() => section = line,
-            2 if section == "Commands:" => {
+            2 if !line.trim_start().starts_with(['-', '<', '['])
+                && section.ends_with(':')
+                && section != "Examples:" =>
+            {
                 if let Some(verb) = words.next().filter(|verb| *verb != "help") {
                     add_flags(lines, program, &[command, &[verb]].concat())?;
                 }

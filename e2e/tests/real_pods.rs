@@ -125,6 +125,16 @@ async fn copies_come_from_snapshots_and_a_failed_snapshot_blocks_no_drain() -> R
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and unbound: `.ci/run data` runs it"]
+async fn a_running_release_with_a_volume_is_federated_fails_over_and_returns() -> Result<()> {
+    let by_event = &Box::pin(data::source::run()).await?[data::source::WIKI.name];
+    for event in ["upgrade", "return"] {
+        assert_eq!(by_event[event].lost_writes, 0, "{event}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, sqlite3, Redis and git: `.ci/run data` runs it"]
 async fn each_paused_copy_of_sqlite_redis_and_git_opens() -> Result<()> {
     let figures = Box::pin(hanse_e2e::paused::run(10)).await?;

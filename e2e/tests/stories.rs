@@ -34,6 +34,8 @@ mod drain;
 mod failover;
 #[path = "far.rs"]
 mod far;
+#[path = "federate.rs"]
+mod federate;
 #[path = "federation.rs"]
 mod federation;
 #[path = "fence.rs"]

@@ -24,6 +24,7 @@ mod events;
 mod failures;
 pub(crate) mod local;
 mod restart;
+mod sources;
 mod status;
 pub(crate) mod watched;
 
@@ -41,6 +42,7 @@ pub(crate) use events::publish_event;
 pub(crate) use failures::Failures;
 pub use local::Local;
 pub(crate) use restart::restarting;
+pub(crate) use sources::allows_sources;
 
 // The paths of earlier releases.
 #[doc(hidden)]

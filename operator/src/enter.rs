@@ -97,7 +97,13 @@ async fn begin(
             }
             found(settings, environment)
         }
-        Entry::Join(invitation) => join(settings, credentials, peers, invitation, readiness).await,
+        Entry::Join(invitation) | Entry::Witness(Some(invitation)) => {
+            join(settings, credentials, peers, invitation, readiness).await
+        }
+        Entry::Witness(None) => bail!(
+            "the data directory {} holds no witness; give an invitation with --invitation-file",
+            settings.data_dir.display()
+        ),
         Entry::Resume => bail!(
             "the data directory {} holds no member; use --found to found a federation or --invitation to join one",
             settings.data_dir.display()
@@ -179,10 +185,17 @@ async fn join(
     };
     let invited = &invitation.key;
     let proof = invited.sign(&admission_message(&invitation.federation, &newcomer));
-    let command = Command::Admit {
-        invitation: invited.public(),
-        newcomer,
-        proof,
+    let command = match settings.entry {
+        Entry::Witness(_) => Command::AdmitWitness {
+            invitation: invited.public(),
+            newcomer,
+            proof,
+        },
+        Entry::Found | Entry::Join(_) | Entry::Resume => Command::Admit {
+            invitation: invited.public(),
+            newcomer,
+            proof,
+        },
     };
     let signed = SignedCommand::sign(&invitation.federation, &credentials.key, 1, &command);
     info!(federation = %invitation.federation, "asking to join");

@@ -17,8 +17,8 @@ use hanse_operator::{
     peer::TcpNetwork,
     run::Operator,
     settings::{
-        Action, Arguments, FenceArguments, LogFormat, RunArguments, VolumeArguments,
-        gateway::GatewayArguments,
+        Action, Arguments, FenceArguments, LogFormat, RunArguments, Settings, VolumeArguments,
+        WitnessArguments, gateway::GatewayArguments,
     },
 };
 use kube::config::Kubeconfig;
@@ -53,6 +53,7 @@ fn runtime() -> io::Result<Runtime> {
 async fn act(action: Action) -> anyhow::Result<()> {
     match action {
         Action::Run(arguments) => run(*arguments).await,
+        Action::Witness(arguments) => witness(arguments).await,
         Action::Fence(arguments) => fence(arguments).await,
         Action::Gateway(arguments) => serve_gateway(arguments).await,
         Action::Mover(arguments) => move_volumes(arguments).await,
@@ -165,14 +166,27 @@ async fn run(arguments: RunArguments) -> anyhow::Result<()> {
         Some(client(arguments.kubeconfig.as_deref()).await?),
     );
     environment.build.raises_after = arguments.raise_level_after;
+    operate(arguments.settings()?, environment).await
+}
+
+/// Runs a voter without a cluster until it is asked to stop.
+async fn witness(arguments: WitnessArguments) -> anyhow::Result<()> {
+    telemetry::init(LogFormat::Text)?;
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let environment = Environment::of_this_machine(TcpNetwork::default(), None);
+    operate(arguments.settings()?, environment).await
+}
+
+async fn operate(settings: Settings, environment: Environment) -> anyhow::Result<()> {
+    let data_dir = settings.data_dir.clone();
     let stop = stop_requested();
     tokio::pin!(stop);
     let operator = tokio::select! {
         // A newcomer waits for a voter without a time limit; it can be stopped meanwhile.
         () = &mut stop => return Ok(()),
-        operator = Operator::start(arguments.settings()?, environment) => operator?,
+        operator = Operator::start(settings, environment) => operator?,
     };
-    let (data_dir, ledger) = (arguments.data_dir.clone(), operator.ledger.clone());
+    let ledger = operator.ledger.clone();
     tokio::spawn(async move { backup::serve(&data_dir, ledger).await });
     operator.until(stop).await
 }

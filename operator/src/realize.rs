@@ -20,6 +20,7 @@
 //! | [`state`] | holds this process's memory of each workload |
 //! | [`inputs`] | gathers the inputs of the verification |
 //! | [`status`] | builds and sends the reports |
+//! | [`source`] | labels and holds the objects that another tool deploys |
 //! | [`bundles`] | orders the workloads of one chart |
 //! | [`guests`] | admits, limits and evicts the workloads of other owners |
 //! | [`remove`] | removes a workload, and stops workloads when the lease ends |
@@ -57,6 +58,7 @@ mod remove;
 mod restarts;
 mod round;
 mod run;
+mod source;
 mod state;
 mod status;
 mod trial;

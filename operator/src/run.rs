@@ -10,6 +10,7 @@
 //! Everything that differs between a machine and a simulation is in [`Environment`].
 
 mod in_cluster;
+mod witness;
 
 use std::{sync::Arc, time::Duration};
 
@@ -212,6 +213,9 @@ impl Entered {
         let (ledger_tx, ledger) = watch::channel(None);
         let (older_tx, older) = watch::channel(None);
         tasks.spawn(go_on_if_asked(member.clone(), ledger.clone(), older));
+        if matches!(self.settings.entry, Entry::Witness(_)) {
+            tasks.spawn(witness::run(member.clone(), ledger.clone()));
+        }
         tasks.spawn(remember(member, self.shared));
         let keeper = SeatKeeper {
             settings: self.settings,

@@ -7,11 +7,12 @@ pub mod dns;
 mod fence;
 pub mod gateway;
 mod timings;
+mod witness;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -25,7 +26,7 @@ use hanse_core::{
     workload::FenceImage,
 };
 
-pub use self::{fence::FenceArguments, timings::AskedTimings};
+pub use self::{fence::FenceArguments, timings::AskedTimings, witness::WitnessArguments};
 use crate::invitation::Invitation;
 
 /// Joins Kubernetes clusters of independent owners into one federation without a hub.
@@ -41,6 +42,8 @@ pub struct Arguments {
 pub enum Action {
     /// Run the operator of one cluster.
     Run(Box<RunArguments>),
+    /// Run a voter without Kubernetes, with which two clusters survive the loss of either.
+    Witness(WitnessArguments),
     /// Terminate the other processes of this pod when its member's lease expires.
     Fence(FenceArguments),
     /// Forward connections between the pods of this cluster and Services in other members.
@@ -213,6 +216,9 @@ pub struct RunArguments {
     /// of voters [default: 536870912]
     #[arg(long, env = "HANSE_MEMORY_LIMIT")]
     pub memory_limit: Option<u64>,
+    /// The `spec` of the `HostingPolicy` `hanse` as JSON, which the operator then applies. With `{}`, the operator deletes that policy
+    #[arg(long, env = "HANSE_HOSTING_POLICY", value_parser = json_object)]
+    pub hosting_policy: Option<serde_json::Map<String, serde_json::Value>>,
     /// Log format; `RUST_LOG` sets the log filter
     #[arg(long, env = "HANSE_LOG_FORMAT", default_value = "text")]
     pub log_format: LogFormat,
@@ -228,6 +234,8 @@ pub enum Entry {
     Join(Invitation),
     /// It is a member already; an empty data directory is an error.
     Resume,
+    /// It has no cluster, and joins with an invitation as a witness.
+    Witness(Option<Invitation>),
 }
 
 /// The capacity model of this cluster.
@@ -292,6 +300,12 @@ pub struct Settings {
     pub gateway: gateway::GatewaySettings,
     /// The other owners that may host a workload without `placement.owners`; `None` for any.
     pub default_owners: Option<BTreeSet<OwnerName>>,
+    /// The `spec` of the chart's `HostingPolicy`; empty if the chart has none.
+    pub hosting_policy: Option<serde_json::Map<String, serde_json::Value>>,
+}
+
+fn json_object(text: &str) -> serde_json::Result<serde_json::Map<String, serde_json::Value>> {
+    serde_json::from_str(text)
 }
 
 fn http_url(text: &str) -> Result<reqwest::Url, &'static str> {
@@ -334,6 +348,7 @@ impl RunArguments {
                 cluster_networks: self.cluster_networks.clone(),
             },
             default_owners: self.default_owners()?,
+            hosting_policy: self.hosting_policy.clone(),
             dns: self.dns.settings(&self.name, &self.owner)?,
             gateway: self.gateway.clone(),
         })
@@ -394,33 +409,13 @@ impl RunArguments {
     }
 
     fn entry(&self) -> anyhow::Result<Entry> {
-        let token = match (&self.invitation, &self.invitation_file) {
-            (Some(token), _) => token.clone(),
-            // A member that has joined no longer needs the file, so the file may be deleted.
-            (None, Some(path)) => match std::fs::read_to_string(path) {
-                Ok(token) => token,
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                    return Ok(Entry::Resume);
-                }
-                Err(error) => {
-                    return Err(error).with_context(|| {
-                        format!("failed to read the invitation from {}", path.display())
-                    });
-                }
-            },
-            (None, None) => {
-                return Ok(if self.found {
-                    Entry::Found
-                } else {
-                    Entry::Resume
-                });
-            }
+        let invitation = match (&self.invitation, &self.invitation_file) {
+            (Some(token), _) => Some(parse_invitation(token)?),
+            (None, Some(path)) => read_invitation(path)?,
+            (None, None) if self.found => return Ok(Entry::Found),
+            (None, None) => None,
         };
-        let invitation = token
-            .trim()
-            .parse()
-            .context("the invitation is not readable; ask for a new one")?;
-        Ok(Entry::Join(invitation))
+        Ok(invitation.map_or(Entry::Resume, Entry::Join))
     }
 
     fn timings(&self) -> anyhow::Result<AskedTimings> {
@@ -435,6 +430,21 @@ impl RunArguments {
                 .context("--lease and --heartbeat contradict each other")?;
         }
         Ok(asked)
+    }
+}
+
+fn parse_invitation(token: &str) -> anyhow::Result<Invitation> {
+    let invitation = token.trim().parse();
+    invitation.context("the invitation is not readable; ask for a new one")
+}
+
+/// A member that has joined no longer needs the file, so the file may be deleted.
+fn read_invitation(path: &Path) -> anyhow::Result<Option<Invitation>> {
+    match std::fs::read_to_string(path) {
+        Ok(token) => parse_invitation(&token).map(Some),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error)
+            .with_context(|| format!("failed to read the invitation from {}", path.display())),
     }
 }
 

@@ -394,6 +394,7 @@ fn template(name: &str, owner: &str, directory: &TempDir) -> Settings {
         fence: None,
         isolation: hanse_core::isolation::Isolation::default(),
         default_owners: None,
+        hosting_policy: None,
         dns: hanse_operator::settings::dns::DnsSettings::default(),
         gateway: hanse_operator::settings::gateway::GatewaySettings::default(),
     }

@@ -65,6 +65,7 @@ fn newcomer(data_dir: &std::path::Path) -> Settings {
         fence: None,
         isolation: hanse_core::isolation::Isolation::default(),
         default_owners: None,
+        hosting_policy: None,
         dns: hanse_operator::settings::dns::DnsSettings::default(),
         gateway: hanse_operator::settings::gateway::GatewaySettings::default(),
     }
@@ -90,7 +91,7 @@ async fn a_newcomer_that_waits_for_a_voter_is_healthy_and_reports_what_it_waits_
             settings.admin_listen.clone(),
             invitation.voters[0].address.clone(),
         ),
-        Entry::Found | Entry::Resume => unreachable!("it joins"),
+        Entry::Found | Entry::Resume | Entry::Witness(_) => unreachable!("it joins"),
     };
     let environment = Environment::of_this_machine(TcpNetwork::default(), None);
     let starting = tokio::spawn(Operator::start(settings, environment));

@@ -49,6 +49,7 @@ fn every_reason_of_an_event_is_explained() {
         "src/ops/notify.rs",
         "src/observe/workloads/round/copy.rs",
         "src/observe/workloads/renew.rs",
+        "src/observe/workloads/capture.rs",
     ] {
         let text = read(module);
         let is_other = |line: &&str| {

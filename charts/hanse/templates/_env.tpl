@@ -139,6 +139,9 @@
   value: {{ . | quote }}
 {{- end }}
 {{- end }}
+{{- /* Kubernetes would expand $(NAME) in a value. */}}
+- name: HANSE_HOSTING_POLICY
+  value: {{ ternary .Values.hostingPolicy dict (not (empty (.Values.hostingPolicy).grants)) | toJson | replace "$" "$$" | quote }}
 - name: HANSE_LOG_FORMAT
   value: {{ .Values.log.format | quote }}
 - name: RUST_LOG

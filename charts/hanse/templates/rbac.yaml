@@ -14,6 +14,11 @@ rules:
   - apiGroups: [hanse.dev]
     resources: [hostingpolicies]
     verbs: [get, list, watch]
+  # The policy of the value `hostingPolicy`. Without grants in that value, the operator can only delete it.
+  - apiGroups: [hanse.dev]
+    resources: [hostingpolicies]
+    resourceNames: [hanse]
+    verbs: [{{ if (.Values.hostingPolicy).grants }}create, patch, {{ end }}delete]
   # The plugin creates these to read pods and logs in other members.
   - apiGroups: [hanse.dev]
     resources: [inspections]
@@ -109,6 +114,12 @@ rules:
     resources: [nodes]
     verbs: [list, watch]
   {{- end }}
+  {{- if .Values.rbac.sources }}
+  # To end the backoff of a ReplicaSet whose pods were held.
+  - apiGroups: [apps]
+    resources: [replicasets]
+    verbs: [patch]
+  {{- end }}
   {{- if .Values.rbac.operators }}
   # Kubernetes lets nobody grant a right that they lack, except with `escalate` and `bind`.
   - apiGroups: [rbac.authorization.k8s.io]
@@ -147,6 +158,12 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [delete]
+  {{- if .Values.rbac.sources }}
+  # For the dry run that tests a hold.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [create]
+  {{- end }}
   {{- if .Values.rbac.operators }}
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [rolebindings, roles]

@@ -20,7 +20,7 @@ pub struct TrafficRoute {
     pub policy: TrafficPolicy,
     /// TTL of DNS answers: `1s` to `5m`. Defaults to `5s`. A host that the workload leaves keeps its pods for that long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 6))]
+    #[schemars(length(max = 6), regex(pattern = "^[+]?[0-9]+[sm]$"))]
     pub ttl: Option<String>,
     /// Health probe that the name servers run against each address. A failing address is removed from their answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -35,7 +35,10 @@ pub struct TrafficRoute {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 pub struct TrafficTarget {
     /// `Service`, `Ingress` or `Gateway`.
-    #[schemars(length(min = 1, max = 63))]
+    #[schemars(
+        length(min = 1, max = 63),
+        regex(pattern = "^(Service|Ingress|Gateway)$")
+    )]
     pub kind: String,
     /// The name of the object.
     #[schemars(length(min = 1, max = 253))]

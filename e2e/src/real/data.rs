@@ -12,6 +12,7 @@ pub mod rollouts;
 mod setup;
 pub mod shop;
 pub mod snapshots;
+pub mod source;
 mod writes;
 
 use std::{

@@ -72,8 +72,18 @@ async fn install(fleet: &RealFleet, helm_flags: &str) -> Result<()> {
 
 /// Installs the chart in each cluster, and waits until all three members vote.
 pub(super) async fn federate(fleet: &RealFleet, helm_flags: &str) -> Result<()> {
+    in_each_cluster(fleet, OWNERS, helm_flags).await?;
+    await_three_voters(fleet).await
+}
+
+/// The first machine founds the federation, and the others join.
+pub(super) async fn in_each_cluster(
+    fleet: &RealFleet,
+    owners: [&str; 3],
+    helm_flags: &str,
+) -> Result<()> {
     let founder = &fleet.machines[0];
-    for (machine, owner) in fleet.machines.iter().zip(OWNERS) {
+    for (machine, owner) in fleet.machines.iter().zip(owners) {
         let variables = format!(
             "NAME={} OWNER={owner} ADDRESS={}:7443",
             machine.name(),
@@ -85,12 +95,16 @@ pub(super) async fn federate(fleet: &RealFleet, helm_flags: &str) -> Result<()> 
             founder
                 .shell(&commands("kubectl hanse invite", &variables)?)
                 .await?;
-            "federation.invitationSecret"
+            "federation.invitation="
         };
         let install = commands(marker, &variables)?
             .replace("helm install", &format!("helm install {helm_flags}"));
         tokio::try_join!(machine.shell(&install), provide_load_balancer(machine))?;
     }
+    Ok(())
+}
+
+pub(super) async fn await_three_voters(fleet: &RealFleet) -> Result<()> {
     for machine in &fleet.machines {
         // `kubectl wait` fails at once for an index that a list does not have yet.
         let third_voter = "kubectl get federation hanse --output=jsonpath='{.status.voters[2]}'";

@@ -175,6 +175,7 @@ fn settings(name: &str, entry: Entry, votes: Votes, directory: &Path) -> Result<
         fence: None,
         isolation: hanse_core::isolation::Isolation::default(),
         default_owners: None,
+        hosting_policy: None,
         dns: hanse_operator::settings::dns::DnsSettings::default(),
         gateway: hanse_operator::settings::gateway::GatewaySettings::default(),
     })

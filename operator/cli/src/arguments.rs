@@ -6,12 +6,79 @@ use k8s_openapi::jiff::Timestamp;
 
 use crate::{
     audit, backup, check, completion, connect, cordon, dashboard, data, diff, drain, explain,
-    failure::Failure, history, invite, logs, members, outages, output::Streams, pods, rebalance,
-    recover, restart, restore, revoke, rollout, rotate_key, simulate, status, vote, wrap,
+    failure::Failure, federate, history, invite, logs, members, outages, output::Streams, pods,
+    rebalance, recover, restart, restore, revoke, rollout, rotate_key, simulate, status, vote,
+    wrap,
 };
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, \
                           130 interrupted.";
+
+/// The commands under each heading of the help.
+const GROUPS: [(&str, &[&str]); 6] = [
+    (
+        "Set up",
+        &["check", "invite", "federate", "wrap", "completion"],
+    ),
+    (
+        "Look",
+        &[
+            "status",
+            "dashboard",
+            "members",
+            "pods",
+            "logs",
+            "events",
+            "explain",
+            "history",
+            "outages",
+        ],
+    ),
+    (
+        "Change a workload",
+        &["diff", "simulate", "rollout", "restart", "rebalance"],
+    ),
+    (
+        "Data",
+        &["promote", "accept-loss", "resync", "copies", "rewind"],
+    ),
+    (
+        "Members and owners",
+        &[
+            "cordon",
+            "uncordon",
+            "drain",
+            "revoke",
+            "rotate-key",
+            "endorse",
+            "expel",
+            "readmit",
+        ],
+    ),
+    ("The ledger", &["audit", "backup", "restore", "recover"]),
+];
+
+/// clap lists all commands under one heading.
+fn help_template() -> String {
+    let commands = Command::augment_subcommands(clap::Command::default());
+    let mut lines = Vec::new();
+    for (heading, names) in GROUPS {
+        lines.push(format!("\n{heading}:"));
+        for name in names {
+            let about = commands
+                .find_subcommand(name)
+                .and_then(clap::Command::get_about);
+            lines.push(format!(
+                "  {name:13}{}",
+                about.map(ToString::to_string).unwrap_or_default()
+            ));
+        }
+    }
+    format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n{}\n\nOptions of every command:\n{{options}}{{after-help}}",
+        lines.join("\n")
+    )
+}
 
 /// Inspect and manage a federation of Kubernetes clusters from any of its members.
 #[derive(Debug, Parser)]
@@ -20,6 +87,7 @@ const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or the status is FAILING,
     bin_name = "kubectl hanse",
     version,
     after_help = EXIT_CODES,
+    help_template = help_template(),
     disable_help_subcommand = true
 )]
 pub(crate) struct Arguments {
@@ -46,6 +114,7 @@ enum Command {
     Diff(diff::Diff),
     Audit(audit::Audit),
     Wrap(wrap::Wrap),
+    Federate(federate::Federate),
     Rollout(rollout::Rollout),
     Restart(restart::Restart),
     Invite(invite::Invite),
@@ -102,6 +171,9 @@ impl Arguments {
             Command::Simulate(simulate) => simulate::run(client, &simulate, streams).await,
             Command::Diff(diff) => diff::run(client, usual, &diff, streams).await,
             Command::Wrap(wrap) => wrap::run(namespace, &wrap, streams),
+            Command::Federate(asked) => {
+                federate::run(client, namespace.unwrap_or(&of_context), &asked, streams).await
+            }
             Command::Rollout(asked) => rollout::run(client, usual, &asked, streams).await,
             Command::Restart(asked) => restart::run(client, usual, &asked, streams).await,
             Command::Audit(audit) => audit::run(async || Ok(client), &audit, streams).await,
@@ -144,6 +216,23 @@ mod tests {
     #[test]
     fn the_arguments_are_consistent() {
         Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn each_command_is_in_one_group_of_the_help() {
+        let mut grouped: Vec<_> = GROUPS
+            .iter()
+            .flat_map(|(_, names)| *names)
+            .copied()
+            .collect();
+        let command = Arguments::command();
+        let mut names: Vec<_> = command
+            .get_subcommands()
+            .map(clap::Command::get_name)
+            .collect();
+        grouped.sort_unstable();
+        names.sort_unstable();
+        assert_eq!(grouped, names);
     }
 
     #[test]

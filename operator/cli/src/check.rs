@@ -7,6 +7,7 @@ use hanse_core::inquiry::Answer;
 use hanse_crds::Question;
 use kube::Client;
 use serde::Serialize;
+use tokio::time::{Instant, sleep};
 
 use self::{
     line::{Line, Verdict},
@@ -15,8 +16,9 @@ use self::{
 use crate::{
     failure::Failure,
     federation,
-    output::{Format, Streams},
+    output::{Format, Progress, Streams},
     parsers::duration,
+    prose::clean,
     question::{self, Asking},
 };
 
@@ -24,6 +26,8 @@ mod cluster;
 mod delegation;
 mod line;
 mod member;
+
+const CHECK_EVERY: Duration = Duration::from_secs(2);
 
 /// Check a cluster before or after installation.
 ///
@@ -44,6 +48,9 @@ pub(crate) struct Check {
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
+    /// Repeat the checks until none fails, for at most this long, as after an installation or an upgrade.
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "5m", value_parser = duration)]
+    wait: Option<Duration>,
     /// Timeout for the operator's response.
     #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = duration)]
     timeout: Duration,
@@ -55,6 +62,13 @@ struct Report {
     checks: Vec<Line>,
 }
 
+impl Report {
+    fn failures(&self) -> impl Iterator<Item = &Line> {
+        let checks = self.checks.iter();
+        checks.filter(|line| line.result == Verdict::Failed)
+    }
+}
+
 /// Runs all checks and writes their results. `namespace` is the operator's.
 pub(crate) async fn run(
     client: Client,
@@ -62,36 +76,46 @@ pub(crate) async fn run(
     check: &Check,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let mut checks = vec![cluster::version(&client).await?];
-    let installed = !check.pre && cluster::has_crds(&client).await?;
-    if installed {
-        checks.extend(cluster::installation(&client, namespace).await);
-        checks.extend(of_member(&client, namespace, check.timeout).await);
-        checks.extend(delegation::lines(&client, namespace, check.resolver).await);
-    } else {
-        checks.push(cluster::storage_class(&client, check.storage_class.as_deref()).await);
-        checks.push(cluster::installer_rights(&client, namespace).await?);
-    }
-    let failed = checks
-        .iter()
-        .filter(|line| line.result == Verdict::Failed)
-        .count();
-    let printed = streams.answer(
-        &Report { installed, checks },
-        check.output,
-        |report, paint| {
-            report
-                .checks
-                .iter()
-                .map(|line| line.render(paint))
-                .collect()
-        },
-    );
+    let (began, mut progress) = (Instant::now(), Progress::default());
+    let report = loop {
+        let report = examine(&client, namespace, check).await;
+        let failure = match &report {
+            Ok(report) => report.failures().next().map(|line| line.message.clone()),
+            Err(failure) => Some(failure.chain()),
+        };
+        match failure.filter(|_| check.wait.is_some_and(|limit| began.elapsed() < limit)) {
+            Some(failure) => progress.show(&clean(&failure), streams),
+            None => break report?,
+        }
+        sleep(CHECK_EVERY).await;
+    };
+    let failed = report.failures().count();
+    let printed = streams.answer(&report, check.output, |report, paint| {
+        report
+            .checks
+            .iter()
+            .map(|line| line.render(paint))
+            .collect()
+    });
     if failed > 0 {
         Err(Failure::ChecksFailed { failed })
     } else {
         printed
     }
+}
+
+async fn examine(client: &Client, namespace: &str, check: &Check) -> Result<Report, Failure> {
+    let mut checks = vec![cluster::version(client).await?];
+    let installed = !check.pre && cluster::has_crds(client).await?;
+    if installed {
+        checks.extend(cluster::installation(client, namespace).await);
+        checks.extend(of_member(client, namespace, check.timeout).await);
+        checks.extend(delegation::lines(client, namespace, check.resolver).await);
+    } else {
+        checks.push(cluster::storage_class(client, check.storage_class.as_deref()).await);
+        checks.push(cluster::installer_rights(client, namespace).await?);
+    }
+    Ok(Report { installed, checks })
 }
 
 async fn of_member(client: &Client, namespace: &str, timeout: Duration) -> Vec<Line> {

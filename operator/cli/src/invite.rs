@@ -30,7 +30,7 @@ use crate::{
 
 const SECRETS: &str = "secrets";
 
-/// Create and print an invitation for a cluster to join the federation.
+/// Create and print an invitation for a cluster or a witness to join the federation.
 ///
 /// Prints only the invitation to standard output, and the install commands to standard error. The request goes to this cluster's operator
 /// through a temporary Secret in its namespace. The invitation can be used once. Only a member of an owner can invite further members of
@@ -40,6 +40,9 @@ pub(crate) struct Invite {
     /// Name of the owner the new cluster belongs to.
     #[arg(long, value_name = "NAME", value_parser = dns_label)]
     owner: String,
+    /// Print the command for a witness, which is a voter without a cluster.
+    #[arg(long)]
+    witness: bool,
     /// Validity period of the invitation.
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration)]
     expires_after: Duration,
@@ -172,39 +175,38 @@ fn print(invitation: &str, invite: &Invite, streams: &mut Streams<'_>) -> Result
     streams.explain(&explanation(invite))
 }
 
-/// How to join with it. The Secret is made from a file: on a command line the invitation would get into the history of
-/// the shell and the list of processes, and a terminal may cut a line of that length when it is pasted as input.
-fn explanation(
-    Invite {
-        owner,
-        expires_after,
-        ..
-    }: &Invite,
-) -> String {
-    let good_for = format_duration(*expires_after);
+/// How to join with it. The invitation comes from a file: on a command line it would get into the history of the shell and the list of
+/// processes, and a terminal may cut a line of that length when it is pasted as input.
+fn explanation(invite: &Invite) -> String {
+    let (owner, good_for) = (&invite.owner, format_duration(invite.expires_after));
+    let command = if invite.witness {
+        format!(
+            r"Then run this on the witness's machine; docs/witness.md has a systemd unit:
+
+  hanse-operator witness --name MEMBER-NAME --owner {owner} --data-dir /var/lib/hanse \
+    --peer-address HOST:7443 --invitation-file invitation.txt
+"
+        )
+    } else {
+        format!(
+            r"Then run this against the new cluster:
+
+  helm install hanse CHART --namespace {DEFAULT_NAMESPACE} --create-namespace \
+    --set member.name=MEMBER-NAME,member.owner={owner},peer.address=HOST:7443,peer.service.type=LoadBalancer \
+    --set-file federation.invitation=invitation.txt
+
+  CHART         the chart that `cargo packages` has built, such as target/packages/hanse-0.1.0.tgz"
+        )
+    };
     format!(
         r"
-This invitation lets one cluster of owner '{owner}' join, once, within {good_for}. Whoever has it can use it: hand it
+This invitation lets one member of owner '{owner}' join, once, within {good_for}. Whoever has it can use it: hand it
 over as you would a password.
 
-Put the line above into a file invitation.txt with an editor, so that it does not get into the history of a shell. Run
-these commands against the new cluster, in a checkout of Hanse: the chart is in its folder charts/hanse.
-
-  kubectl create namespace {DEFAULT_NAMESPACE}
-  kubectl -n {DEFAULT_NAMESPACE} create secret generic hanse-invitation --from-file={INVITATION_KEY}=invitation.txt
-  rm invitation.txt
-  helm install hanse charts/hanse --namespace {DEFAULT_NAMESPACE} \
-    --set image.repository=IMAGE --set image.tag=TAG \
-    --set member.name=MEMBER-NAME --set member.owner={owner} \
-    --set peer.address=HOST:PORT --set peer.service.type=SERVICE-TYPE \
-    --set federation.invitationSecret.name=hanse-invitation
-
-  IMAGE, TAG    the image you built with operator/Dockerfile and pushed to a registry that the new cluster pulls from;
-                no image of Hanse is published yet
+Put it into a file invitation.txt, with an editor or by redirecting this command's output.
+{command}
   MEMBER-NAME   the name of the new member: lower-case letters, digits and '-'; none that a member has or has had
-  HOST:PORT     where the other members reach the new one; without peer.address it connects to them and never votes
-  SERVICE-TYPE  how HOST:PORT gets to the operator: LoadBalancer, NodePort, or ClusterIP if something of yours forwards
-                it to the Service hanse-peer
+  HOST          the name or address at which the other members reach the new member
 
 "
     )
@@ -224,6 +226,7 @@ mod tests {
             owner: "beta".into(),
             expires_after: Duration::from_mins(90),
             keep_secret: false,
+            witness: false,
             timeout: Duration::from_secs(30),
         }
     }
@@ -272,11 +275,10 @@ mod tests {
         let schema: Value = serde_json::from_str(&read("values.schema.json")).unwrap();
         let explanation = explanation(&invite());
         let keys: Vec<&str> = explanation
-            .split("--set ")
-            .skip(1)
-            .filter_map(|rest| rest.split('=').next())
+            .split([' ', ','])
+            .filter_map(|word| Some(word.split_once('=')?.0))
             .collect();
-        assert_eq!(keys.len(), 7, "{keys:?}");
+        assert_eq!(keys.len(), 5, "{keys:?}");
         for key in keys {
             let value = format!("/{}", key.replace('.', "/"));
             assert!(values.pointer(&value).is_some(), "values.yaml lacks {key}");

@@ -4,6 +4,7 @@
 //! arguments ──► connect ──► status   objects ──► Report ──► text, JSON or YAML     (pure after the reading)
 //!               (client)    members  objects ──► rows   ──► text, JSON or YAML     (pure after the reading)
 //!                           check    objects, ConfigMap ──► operator ──► voters ──► lines
+//!                           federate   live objects ──► FederatedWorkload
 //!                           audit verify   objects ──► signatures ──► text
 //!                           invite   Secret  ──► operator ──► token
 //!                           revoke   annotation ──► operator ──► status
@@ -47,6 +48,7 @@ mod drain;
 mod encryption;
 mod explain;
 mod failure;
+mod federate;
 mod federation;
 mod file;
 mod history;
@@ -75,6 +77,7 @@ mod table;
 #[cfg(test)]
 mod testing;
 mod vote;
+mod votes;
 mod wrap;
 mod yaml;
 

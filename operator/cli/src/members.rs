@@ -51,6 +51,8 @@ pub(crate) struct Row {
     /// Since when `lease` is what it is.
     since: Option<Time>,
     role: Option<MemberRole>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    witness: bool,
     provider: Option<String>,
     region: Option<String>,
     jurisdiction: Option<String>,
@@ -82,6 +84,7 @@ impl Row {
             lease_epoch,
             lease_transition_time,
             role,
+            witness,
             address,
             version,
             workloads,
@@ -95,6 +98,7 @@ impl Row {
             lease_epoch,
             since: lease_transition_time,
             role,
+            witness,
             provider: member.spec.provider,
             region: member.spec.region,
             jurisdiction: member.spec.jurisdiction,
@@ -123,13 +127,14 @@ fn render(rows: &Vec<Row>, now: Timestamp, paint: Paint) -> String {
     ]);
     for row in rows {
         let since = row.since.as_ref().map(|since| prose::ago(since.0, now));
+        let witness = if row.witness { ",Witness" } else { "" };
         let cells = vec![
             Cell::new(if row.this { "*" } else { "" }),
             Cell::new(&row.name),
             Cell::or_dash(row.owner.as_ref()),
             lease(row),
             Cell::or_dash(since),
-            Cell::or_dash(row.role.map(|role| format!("{role:?}"))),
+            Cell::or_dash(row.role.map(|role| format!("{role:?}{witness}"))),
             Cell::or_dash(row.provider.as_ref()),
             Cell::or_dash(row.region.as_ref()),
             Cell::or_dash(row.jurisdiction.as_ref()),

@@ -82,10 +82,10 @@ fn question(member: &Member, members: &[Member]) -> String {
     let owned = |it: &&Member| {
         let status = it.status.as_ref();
         status.is_some_and(|it| {
-            it.owner.as_deref() == Some(owner) && it.lease != Some(Lease::Revoked)
+            it.owner.as_deref() == Some(owner) && it.lease != Some(Lease::Revoked) && !it.witness
         })
     };
-    let last = if members.iter().filter(owned).count() > 1 {
+    let last = if status.witness || members.iter().filter(owned).count() > 1 {
         String::new()
     } else {
         format!(

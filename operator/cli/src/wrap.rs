@@ -1,6 +1,6 @@
 //! `kubectl hanse wrap`: plain objects become a `FederatedWorkload`, or a bundle of them.
 //!
-//! The output of kustomize, `helm template` and `kubectl get -o yaml` is meant for one cluster. [`exported`] leaves out the parts that
+//! The output of kustomize, `helm template` and `kubectl get -o yaml` is meant for one cluster. [`hanse_core::exported`] leaves out the parts that
 //! belong to that cluster, [`hooks`] translates Helm's hooks, and [`bundle`] splits a large chart. Each change is noted on standard error.
 
 use std::{
@@ -11,6 +11,7 @@ use std::{
 use clap::Args;
 use hanse_core::{
     description::is_jurisdiction,
+    exported::{claim_stems, is_claim_of, kept, leave_out, maker, remove_empty},
     id::{ObjectName, OwnerName},
     jurisdiction::MAX_DOMICILE,
     workload::{Departure, ENDPOINTS_ANNOTATION, MAX_OWNERS, Manifest, Mode},
@@ -18,10 +19,7 @@ use hanse_core::{
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use self::{
-    bundle::Chart,
-    exported::{claim_stems, is_claim_of, kept, leave_out, maker, remove_empty},
-};
+use self::bundle::Chart;
 use crate::{
     failure::Failure,
     input::{Input, Located},
@@ -29,7 +27,6 @@ use crate::{
 };
 
 mod bundle;
-mod exported;
 mod hooks;
 #[cfg(test)]
 mod tests;

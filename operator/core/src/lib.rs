@@ -36,8 +36,8 @@ pub use ledger::{
 };
 pub use liveness::{active, election, fence, lease, suspicion};
 pub use model::{
-    capacity, data, description, domain, grant, health, isolation, jurisdiction, price, reason,
-    report, rights, rollout, selector, traffic, workload, zone,
+    capacity, data, description, domain, exported, grant, health, isolation, jurisdiction, price,
+    reason, report, rights, rollout, selector, source, traffic, workload, zone,
 };
 pub use proof::{backup, checkpoint, known_owners, statement};
 pub use query::{checkup, inquiry, inspection, trial};

@@ -26,7 +26,6 @@ use crate::{
     net,
     protocol::{Call, Reply, Request},
     remote::REPLY_PATIENCE,
-    schedule::CHECK_EVERY,
     transfer::CALL_PATIENCE,
     volume,
 };
@@ -36,6 +35,8 @@ pub(crate) const FAILED: &str = "the snapshot failed";
 
 /// The time from the start of a reader's container until it listens.
 const LISTENS_WITHIN: Duration = Duration::from_secs(20);
+/// The time between two checks whether the follower still waits.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
 const DIAL_EVERY: Duration = Duration::from_millis(100);
 
 /// An entry of the answer to `GET /snapshots`.

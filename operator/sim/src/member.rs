@@ -283,6 +283,7 @@ impl SimulatedMember {
             }),
             isolation: hanse_core::isolation::Isolation::default(),
             default_owners: None,
+            hosting_policy: None,
             dns: hanse_operator::settings::dns::DnsSettings::default(),
             gateway: hanse_operator::settings::gateway::GatewaySettings {
                 name: has_data.then(|| GATEWAY.to_owned()),

@@ -24,6 +24,7 @@ pub(crate) fn slice(owner: &str, member: &str, index: u64) -> Slice {
         zones: hanse_core::zone::Zones::default(),
         gateway: None,
         vouched: false,
+        is_witness: false,
         owner: owner.parse().unwrap(),
         key: PrivateKey::from_seed(&[1; 32]).public(),
         attributes: Attributes::default(),

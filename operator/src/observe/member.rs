@@ -9,12 +9,15 @@
 //! | [`capacity`] | `Node`s and `Pod`s | nothing: it reports how much this cluster can still run |
 //!
 //! [`terms`] hands the grants and attributes to the rest of this operator, because a host decides by its own API server's objects only.
+//! [`chart_policy`] writes the `HostingPolicy` of the chart's values.
 
 pub(super) mod capacity;
+mod chart_policy;
 pub(super) mod description;
 pub(crate) mod hosting_policy;
 pub(super) mod kinds;
 pub(super) mod rights;
 pub(super) mod terms;
 
+pub(crate) use chart_policy::apply_chart_policy;
 pub(crate) use description::{attributes_of, spec_of};

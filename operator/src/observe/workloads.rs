@@ -11,6 +11,7 @@
 //! | watch | [`definitions`] | knows which custom kinds scale |
 //! | | [`guest_namespaces`] | knows the namespaces of guests |
 //! | | [`shareable`] | has the Secrets and `ConfigMap`s that workloads may refer to |
+//! | | [`capture`] | writes the objects of a source into its workload |
 //! | | [`readers`] | shares keys, and notes the members that can open each workload's Secrets |
 //! | facts | [`spec`] | converts a specification between the object's types and the ledger's |
 //! | | [`memory`] | keeps state between rounds |
@@ -71,6 +72,7 @@ use crate::{
 };
 
 mod bundle;
+mod capture;
 pub(super) mod definitions;
 mod edit;
 mod editable;
@@ -143,6 +145,7 @@ pub(super) async fn run(
         stop.run_until_cancelled(observer.mark_definitions(&agenda)),
         stop.run_until_cancelled(observer.mark_shareable(&agenda)),
         stop.run_until_cancelled(observer.mark_readers(&agenda)),
+        stop.run_until_cancelled(Box::pin(observer.capture_sources(&agenda))),
     );
 }
 

@@ -73,7 +73,7 @@ pub(super) fn publisher<'a>(
 ) -> Option<&'a MemberName> {
     let publishes = |name: &&MemberName| {
         let row = slice.members.get(*name).filter(|row| row.owner == *owner);
-        row.is_some_and(|row| counts(row.lease))
+        row.is_some_and(|row| counts(row.lease) && !row.is_witness)
     };
     let mut members = std::iter::once(home).chain(slice.members.keys());
     members.find(publishes)

@@ -16,6 +16,7 @@ use hanse_core::id::WorkloadKey;
 use super::{
     ledger::Ledger,
     objects::{Objects, inventories::Inventories},
+    source::Sources,
     state::Workloads,
 };
 use crate::cluster::{Cluster, agenda::Agenda};
@@ -28,5 +29,6 @@ pub(super) struct Copies<'a> {
     pub(super) chores: Agenda<WorkloadKey>,
     pub(super) objects: &'a Objects,
     pub(super) inventories: &'a Inventories<'a>,
+    pub(super) sources: &'a Sources<'a>,
     pub(super) workloads: &'a Workloads,
 }

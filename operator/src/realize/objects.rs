@@ -4,11 +4,13 @@
 //! - [`inventory`], [`inventories`]: the stored list of each workload's objects. [`marked`] finds the objects of a lost inventory.
 //! - [`live`], [`autoscalers`], [`pod_lists`], [`waits`]: the watches and caches. [`scope`] finds a workload's pods.
 //! - [`stop`] stops an object, [`claims`] protects its volumes, and [`used`] finds the reasons against its deletion.
+//! - [`hold`] stops the pods of a source without a change of its objects.
 //! - [`applier`]: the `ServiceAccount` with whose rights the objects are written.
 
 pub(super) mod applier;
 pub(super) mod autoscalers;
 pub(super) mod claims;
+pub(super) mod hold;
 pub(super) mod id;
 pub(super) mod injected;
 pub(super) mod inventories;
@@ -46,7 +48,7 @@ use self::{
     applier::{Bindings, impersonate},
     id::ObjectId,
 };
-use crate::cluster::{CallError, bounded, creating, merging, optional};
+use crate::cluster::{CallError, Cluster, bounded, creating, merging, optional};
 
 /// A kind as this API server serves it.
 #[derive(Clone)]
@@ -91,6 +93,16 @@ pub(crate) enum Actor {
     Operator,
     /// The impersonated `ServiceAccount` of the object's namespace.
     Applier,
+}
+
+impl Actor {
+    /// The identity with the rights of a workload's manifests.
+    pub(crate) fn of(cluster: &Cluster) -> Self {
+        match cluster.isolation.workload_role {
+            Some(_) => Self::Applier,
+            None => Self::Operator,
+        }
+    }
 }
 
 fn bad_request(error: impl std::fmt::Display) -> CallError {

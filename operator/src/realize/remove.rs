@@ -37,6 +37,7 @@ use super::{
         live::Live,
         waits::Waits,
     },
+    source::Sources,
     state::Workloads,
     status::{Reporter, findings::WATCH_FAILED},
 };
@@ -58,6 +59,7 @@ pub(super) struct Remover<'a> {
     pub(super) reporter: &'a Reporter<'a>,
     pub(super) bundles: &'a Bundles<'a>,
     pub(super) guests: &'a Guests<'a>,
+    pub(super) sources: &'a Sources<'a>,
 }
 
 impl Remover<'_> {
@@ -217,7 +219,11 @@ impl Remover<'_> {
         // The next round of this removal needs no state but its certificate.
         self.workloads.forget(key);
         self.note_certified(key, removal);
-        let Removed { pending, left } = removed?;
+        let Removed { mut pending, left } = removed?;
+        if let Some(observed) = inventory.source.as_ref().filter(|_| pending.is_empty()) {
+            let waits = Box::pin(self.sources.leave(key, observed, removal)).await?;
+            pending.extend(waits.map(|cause| format!("waiting: {cause}")));
+        }
         for left in &left {
             info!(workload = %key, left, "object retained");
         }

@@ -26,6 +26,7 @@ use super::{
     objects::{inventories::Inventories, inventory::Inventory, live::Live},
     remove::Remover,
     restarts::{Restarts, ordered_objects},
+    source::Sources,
     state::{Workloads, chore::Chore, copy::Target, exposure::RESOLVE_EVERY},
     status::{Reporter, findings::WATCH_FAILED},
 };
@@ -43,6 +44,7 @@ pub(super) struct Rounds<'a> {
     pub(super) guests: &'a Guests<'a>,
     pub(super) host: &'a Host<'a>,
     pub(super) copies: &'a Copies<'a>,
+    pub(super) sources: &'a Sources<'a>,
     pub(super) gates: &'a Gates<'a>,
     pub(super) restarts: &'a Restarts<'a>,
     pub(super) remover: &'a Remover<'a>,
@@ -126,7 +128,12 @@ impl Rounds<'_> {
 
         let mut built = build(verified);
         self.copies.free_the_node(&mut built).await;
-        let findings = Box::pin(self.host.apply(built)).await;
+        let source = Box::pin(self.sources.prepare(&mut built)).await;
+        let mut findings = Box::pin(self.host.apply(built)).await;
+        let mut source_due = None;
+        if let Some(prepared) = source {
+            source_due = Some(Box::pin(self.sources.finish(key, prepared, &mut findings)).await);
+        }
 
         self.workloads.learn_copy(key, copy_target);
         if self.workloads.learn_chore(key, chore) {
@@ -138,7 +145,8 @@ impl Rounds<'_> {
             .applied(key, placement, &findings, warning)
             .await;
         self.bundles.wake_main(key);
-        let may_get_stuck = Box::pin(self.restarts.replace_stuck(key, &ordered)).await;
+        let may_get_stuck =
+            source_due.is_none() && Box::pin(self.restarts.replace_stuck(key, &ordered)).await;
 
         let ended = tasks::newly_ended(self.live, key, placement, &tasks);
         for command in ended.into_iter().chain(self.workloads.attestation(key)) {
@@ -152,6 +160,9 @@ impl Rounds<'_> {
         if let Err(error) = Box::pin(self.restarts.restart_named(key, placement)).await {
             warn!(workload = %key, %error, "cannot restart a pod");
             return Next::Retry;
+        }
+        if let Some(wait) = source_due {
+            return Next::After(wait);
         }
         match findings.next(checks_pods) {
             Next::After(wait) if checks_pods => Next::After(wait + self.reporter.crowding()),

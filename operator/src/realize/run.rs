@@ -25,6 +25,7 @@ use super::{
     remove::{Remover, stop::Stopper, strays::ask_about_strays},
     restarts::Restarts,
     round::Rounds,
+    source::Sources,
     state::Workloads,
     status::Reporter,
     trial::Trials,
@@ -103,6 +104,13 @@ pub async fn run(
         workloads,
         reporter,
     };
+    let sources = &Sources {
+        cluster,
+        ledger,
+        objects,
+        live,
+        workloads,
+    };
     let remover = &Remover {
         cluster,
         ledger,
@@ -116,6 +124,7 @@ pub async fn run(
         reporter,
         bundles,
         guests,
+        sources,
     };
     let copies = &Copies {
         cluster,
@@ -124,6 +133,7 @@ pub async fn run(
         chores: Agenda::new(),
         objects,
         inventories,
+        sources,
         workloads,
     };
     let host = &Host {
@@ -169,6 +179,7 @@ pub async fn run(
         guests,
         host,
         copies,
+        sources,
         gates,
         restarts,
         remover,
@@ -202,6 +213,7 @@ pub async fn run(
         ledger,
         objects,
         live,
+        sources,
         inventories,
     };
 

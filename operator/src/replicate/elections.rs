@@ -66,6 +66,7 @@ impl Elections {
     pub(super) async fn keep(
         self,
         mut seated: bool,
+        stands_last: impl Fn() -> bool,
         defends: impl Fn() -> bool,
         engine: impl Fn() -> Option<Raft>,
     ) {
@@ -73,7 +74,7 @@ impl Elections {
             return;
         };
         loop {
-            let place = place_of(&metrics.borrow_watched(), &mut seated);
+            let place = place_of(&metrics.borrow_watched(), &mut seated, stands_last());
             let Some(place) = place else {
                 if metrics.changed().await.is_err() {
                     return;
@@ -88,7 +89,7 @@ impl Elections {
             let due = self.silence.lock().stands_at(place);
             sleep_until(self.started + due).await;
             let Some(raft) = engine() else { return };
-            if place_of(&metrics.borrow_watched(), &mut seated) != Some(place) {
+            if place_of(&metrics.borrow_watched(), &mut seated, stands_last()) != Some(place) {
                 continue;
             }
             // It asks first whether it would be elected, so that it disturbs no leader that others hear.
@@ -120,19 +121,22 @@ impl Elections {
     }
 }
 
-/// This voter's place in the line of those who would follow the leader; `None` while it leads or has no vote.
-fn place_of(metrics: &RaftServerMetrics<TypeConfig>, seated: &mut bool) -> Option<u32> {
+/// This voter's place in the line of those who would follow the leader; `None` while it leads or has no vote. A witness `stands_last`.
+fn place_of(
+    metrics: &RaftServerMetrics<TypeConfig>,
+    seated: &mut bool,
+    stands_last: bool,
+) -> Option<u32> {
     let mut committed = metrics.committed_membership_config.voter_ids();
     *seated |= committed.any(|voter| voter == metrics.id);
     if !*seated || metrics.state == ServerState::Leader {
         return None;
     }
     let voters = metrics.membership_config.voter_ids().map(NodeId).collect();
-    place(
-        &voters,
-        metrics.current_leader.map(NodeId),
-        NodeId(metrics.id),
-    )
+    let leader = metrics.current_leader.map(NodeId);
+    let place = place(&voters, leader, NodeId(metrics.id))?;
+    let line = u32::try_from(voters.len()).ok()?;
+    Some(if stands_last { line + 1 + place } else { place })
 }
 
 /// Has the leader send its heartbeats until there is no engine any more. The engine sends none while it does not lead.

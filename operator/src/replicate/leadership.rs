@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use hanse_core::id::NodeId;
+use hanse_core::{election::LEADER_LEASE, id::NodeId};
 use openraft::{
     RaftMetrics, ServerState, async_runtime::WatchReceiver as _, metrics::RaftServerMetrics,
 };
@@ -70,6 +70,18 @@ pub(super) fn successor(metrics: &RaftMetrics<TypeConfig>) -> Option<NodeId> {
     longest
         .filter(|_| metrics.state == ServerState::Leader)
         .map(NodeId)
+}
+
+/// The other voters that answer this leader and have its whole log; none if this node does not lead.
+pub(super) fn caught_up(metrics: &RaftMetrics<TypeConfig>) -> Vec<NodeId> {
+    let silent = silent_voters(metrics, LEADER_LEASE);
+    let last_index =
+        |voter: NodeId| Some(metrics.replication.as_ref()?.get(&voter.0).copied()??.index);
+    let voters = others(metrics).map(NodeId);
+    let answering = voters.filter(|voter| !silent.contains(voter));
+    answering
+        .filter(|voter| last_index(*voter) >= metrics.last_log_index)
+        .collect()
 }
 
 fn others(metrics: &RaftMetrics<TypeConfig>) -> impl Iterator<Item = u64> + '_ {

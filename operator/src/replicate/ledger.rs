@@ -104,6 +104,14 @@ struct Shared {
     leadership: watch::Receiver<Leadership>,
 }
 
+impl Shared {
+    fn is_witness(&self, node: NodeId) -> bool {
+        let state = self.state.latest();
+        let member = state.member_at(node);
+        member.is_some_and(|(_, member)| member.is_witness())
+    }
+}
+
 impl Ledger {
     /// Opens the ledger in `settings.directory`, creating an empty one for a new node. An empty one does nothing until it is
     /// [`found`](Self::found)ed or a leader sends it entries.
@@ -361,22 +369,36 @@ impl Ledger {
 
     /// Stops this voter. A leader hands over first, so that the others need not wait for the election timeout.
     pub async fn shutdown(&self) -> Result<(), LedgerError> {
-        let successor = leadership::successor(&self.raft().metrics().borrow_watched());
-        if let Some(successor) = successor {
-            let mut leadership = self.leadership();
-            let vote = self.raft().server_metrics().borrow_watched().vote;
-            self.shared.deposition.transfer(vote, successor.0);
-            self.raft()
-                .trigger()
-                .transfer_leader(successor.0)
-                .await
-                .map_err(stopped)?;
-            let handed_over = leadership.wait_for(|leadership| !leadership.is_self);
-            if timeout(HANDOVER_TIMEOUT, handed_over).await.is_err() {
-                tracing::warn!(%successor, "leadership transfer timed out; the other voters will elect a leader");
-            }
+        let any = || leadership::successor(&self.raft().metrics().borrow_watched());
+        if let Some(successor) = self.cluster_that_can_lead(None).or_else(any) {
+            self.transfer_leadership(successor).await?;
         }
         self.close().await
+    }
+
+    /// A voter that is no witness, answers this leader, and has its whole log. The voter `shunned` is the last choice.
+    pub(crate) fn cluster_that_can_lead(&self, shunned: Option<NodeId>) -> Option<NodeId> {
+        let voters = leadership::caught_up(&self.raft().metrics().borrow_watched());
+        let clusters = voters
+            .into_iter()
+            .filter(|voter| !self.shared.is_witness(*voter));
+        clusters.max_by_key(|voter| Some(*voter) != shunned)
+    }
+
+    pub(crate) async fn transfer_leadership(&self, successor: NodeId) -> Result<(), LedgerError> {
+        let mut leadership = self.leadership();
+        let vote = self.raft().server_metrics().borrow_watched().vote;
+        self.shared.deposition.transfer(vote, successor.0);
+        self.raft()
+            .trigger()
+            .transfer_leader(successor.0)
+            .await
+            .map_err(stopped)?;
+        let handed_over = leadership.wait_for(|leadership| !leadership.is_self);
+        if timeout(HANDOVER_TIMEOUT, handed_over).await.is_err() {
+            tracing::warn!(%successor, "leadership transfer timed out; the other voters will elect a leader");
+        }
+        Ok(())
     }
 
     /// Stops this voter without a handover, and closes its files.
@@ -456,7 +478,13 @@ impl Ledger {
         self.spawn(deposition.keep(self.network(), engine.clone()));
         let (elections, witness) = (self.shared.elections.clone(), self.network().witness);
         let defends = move || witness.challenges.challenger().is_some();
-        self.spawn(elections.keep(voters.contains(&node), defends, engine));
+        let shared = Arc::downgrade(&self.shared);
+        let stands_last = move || {
+            shared
+                .upgrade()
+                .is_some_and(|shared| shared.is_witness(NodeId(node)))
+        };
+        self.spawn(elections.keep(voters.contains(&node), stands_last, defends, engine));
         Ok(())
     }
 }

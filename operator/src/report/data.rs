@@ -35,11 +35,9 @@ pub(super) fn status(slice: &Slice, owned: &OwnedWorkload, now: &Time) -> Option
         primary: lineage.source.to_string(),
         epoch: count(lineage.epoch_under(lease.epoch()).0),
         consistency: match owned.spec.data.as_ref()?.consistency {
-            Consistency::Paused => "Paused",
-            Consistency::Snapshot => "Snapshot",
-            _ => owned.spec.driver()?.consistency,
-        }
-        .to_owned(),
+            Consistency::Live => owned.spec.driver()?.consistency.to_owned(),
+            method => format!("{method:?}"),
+        },
         copies: copies.take(MAX_COPIES).collect(),
     })
 }

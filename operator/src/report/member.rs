@@ -66,6 +66,7 @@ pub(super) fn status(before: &MemberStatus, question: &Question<'_>, now: &Time)
     status.lease = Some(lease);
     status.lease_epoch = Some(count(row.lease.epoch().0));
     status.role = Some(role(slice, name));
+    status.witness = row.is_witness;
     status.standby = heard.standbys > 0;
     status.version = given(&row.version);
     status.level = Some(small(row.level.0));

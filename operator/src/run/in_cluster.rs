@@ -147,6 +147,10 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
         Box::pin(observe::run(
             &cluster, uplink, &local, &sender, &problems, given, stop
         )),
+        stop.run_until_cancelled(Box::pin(observe::member::apply_chart_policy(
+            &cluster.client,
+            settings.hosting_policy.as_ref()
+        ))),
         observe::report_capacity(&cluster.client, uplink, settings.capacity, stop),
         Box::pin(realize::run(
             &cluster, uplink, &terms, membership, metrics, stop

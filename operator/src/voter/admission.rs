@@ -47,8 +47,17 @@ pub(super) fn precheck(
     signed: &SignedCommand,
 ) -> Result<(), Rejection> {
     match signed.verify(federation)? {
-        Command::Admit { .. } if state.member_of(&signed.issuer).is_some() => Ok(()),
+        Command::Admit { .. } | Command::AdmitWitness { .. }
+            if state.member_of(&signed.issuer).is_some() =>
+        {
+            Ok(())
+        }
         Command::Admit {
+            invitation,
+            newcomer,
+            proof,
+        }
+        | Command::AdmitWitness {
             invitation,
             newcomer,
             proof,

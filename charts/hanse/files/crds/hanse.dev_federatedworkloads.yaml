@@ -36,6 +36,14 @@ spec:
       jsonPath: .status.epoch
       name: Epoch
       type: integer
+    - description: Whether a failover would keep the data; empty without volumes.
+      jsonPath: .status.conditions[?(@.type=="Protected")].status
+      name: Protected
+      type: string
+    - description: The first host name.
+      jsonPath: .spec.traffic[0].host
+      name: Hostname
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -133,7 +141,7 @@ spec:
                 - Force
                 type: string
               data:
-                description: Makes the standbys of a `Single` workload keep copies of its data, so that the data follows a move or a failover. It needs `failover.standby` and gateways.
+                description: Makes the standbys of a `Single` workload keep copies of its data, so that the data follows a move or a failover. It needs gateways. `failover.standby` then defaults to 1, and `failover.fencing` to `Sidecar` for a database or a paused copy.
                 properties:
                   acceptLoss:
                     description: The `status.data.epoch` of a lost primary that a copy of any age may replace. Prefer `kubectl hanse accept-loss`.
@@ -323,7 +331,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               manifests:
-                description: Kubernetes objects to create in every host, 1 to 256. They are applied in waves by kind, and in list order within a wave. The annotation `hanse.dev/wave` assigns an object to another wave. Hanse changes only the replica count for each host and the fields that `overrides` sets.
+                description: Kubernetes objects to create in every host, 1 to 256. They are applied in waves by kind, and in list order within a wave. The annotation `hanse.dev/wave` assigns an object to another wave. Hanse changes only the replica count for each host and the fields that `overrides` sets. With `source`, Hanse writes this field and `references`.
                 items:
                   description: A Kubernetes object with `apiVersion`, `kind` and `metadata.name`. Its namespace must be unset or equal to the namespace of the workload.
                   type: object
@@ -1118,6 +1126,35 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                 type: object
+              source:
+                description: Takes over an application that already runs, in place and without a restart. Helm or a `GitOps` tool goes on deploying it in that member, and the other members follow. `kubectl hanse federate` writes this field.
+                properties:
+                  helmRelease:
+                    description: Selects the objects of this Helm release.
+                    maxLength: 53
+                    minLength: 1
+                    pattern: ^[a-z0-9][-a-z0-9.]*$
+                    type: string
+                  member:
+                    description: 'The cluster of this owner in which the application runs. The namespace there needs the label `hanse.dev/source: allowed`.'
+                    maxLength: 63
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                  selector:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
+                      type: string
+                    description: Selects the objects with these labels.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a key must have 1 to 317 characters
+                      rule: self.all(key, size(key) > 0 && size(key) <= 317)
+                required:
+                - member
+                type: object
               suspend:
                 description: 'Suspends the workload in every host: replicas are scaled to 0 and no job starts. All objects stay in place. Setting it to `false` resumes the workload in the same hosts.'
                 type: boolean
@@ -1166,6 +1203,7 @@ spec:
                           description: '`Service`, `Ingress` or `Gateway`.'
                           maxLength: 63
                           minLength: 1
+                          pattern: ^(Service|Ingress|Gateway)$
                           type: string
                         name:
                           description: The name of the object.
@@ -1179,6 +1217,7 @@ spec:
                     ttl:
                       description: 'TTL of DNS answers: `1s` to `5m`. Defaults to `5s`. A host that the workload leaves keeps its pods for that long.'
                       maxLength: 6
+                      pattern: ^[+]?[0-9]+[sm]$
                       type: string
                   required:
                   - host
@@ -1216,13 +1255,19 @@ spec:
                     - Delete
                     type: string
                 type: object
-            required:
-            - manifests
             type: object
             x-kubernetes-validations:
             - fieldPath: .placement.scales
               message: '`scales` must name the manifest that `replicas` is about: several have replicas'
-              rule: '!has(self.placement) || !has(self.placement.replicas) || self.placement.replicas == 0 || has(self.placement.scales) || self.manifests.filter(it, (it.kind in [''Deployment'', ''ReplicaSet'', ''StatefulSet''] && it.apiVersion == ''apps/v1'') || (it.kind == ''ReplicationController'' && it.apiVersion == ''v1'')).size() <= 1'
+              rule: '!has(self.placement) || !has(self.placement.replicas) || self.placement.replicas == 0 || has(self.placement.scales) || !has(self.manifests) || self.manifests.filter(it, (it.kind in [''Deployment'', ''ReplicaSet'', ''StatefulSet''] && it.apiVersion == ''apps/v1'') || (it.kind == ''ReplicationController'' && it.apiVersion == ''v1'')).size() <= 1'
+            - message: a workload must have `manifests` or `source`
+              rule: has(self.manifests) || has(self.source)
+            - message: 'with `data`, `placement.mode` must be `Single`: data has one writer'
+              rule: '!has(self.data) || has(self.placement) && has(self.placement.mode) && self.placement.mode == ''Single'''
+            - message: 'with `data`, `failover.standby` must be at least 1: the standbys keep the copies'
+              rule: '!has(self.data) || !has(self.failover) || !has(self.failover.standby) || self.failover.standby > 0'
+            - message: 'with driver `CloudNativePG` or `consistency: Paused`, `failover.fencing` must be `Sidecar`'
+              rule: '!has(self.data) || !has(self.failover) || !has(self.failover.fencing) || self.failover.fencing == ''Sidecar'' || self.data.driver == ''Volumes'' && (!has(self.data.consistency) || self.data.consistency != ''Paused'')'
           status:
             description: Observed state of the workload, from the latest scheduling decision and the hosts' latest reports.
             properties:

@@ -81,7 +81,7 @@ spec:
                       type: array
                       x-kubernetes-list-type: set
                     kinds:
-                      description: The kinds of objects that may be created here, 1 to 64.
+                      description: The kinds of objects that may be created here, 1 to 64. Required without `preset`.
                       items:
                         description: A kind of Kubernetes object, in all its versions.
                         properties:
@@ -170,6 +170,11 @@ spec:
                       - Baseline
                       - Privileged
                       type: string
+                    preset:
+                      description: A set of kinds.
+                      enum:
+                      - Application
+                      type: string
                     priorityClasses:
                       description: Priority classes that pods may use, at most 64. An empty list allows none; unset allows all. `system-*` classes are never allowed.
                       items:
@@ -196,7 +201,6 @@ spec:
                       - Logs
                       type: string
                   required:
-                  - kinds
                   - namespaces
                   - owner
                   type: object
@@ -204,6 +208,8 @@ spec:
                   - fieldPath: .namespace
                     message: '`namespace` must not be set unless the grant names exactly one owner and one namespace, neither of them ''*'''
                     rule: '!has(self.__namespace__) || (self.owner != ''*'' && size(self.namespaces) == 1 && !(''*'' in self.namespaces))'
+                  - message: a grant must have `kinds` or `preset`
+                    rule: has(self.kinds) || has(self.preset)
                 maxItems: 256
                 minItems: 1
                 type: array

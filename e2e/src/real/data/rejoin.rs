@@ -33,6 +33,8 @@ pub async fn run() -> Result<Outcomes> {
     drill.connect("bergen", false).await?;
     drill.await_copies("riga", &[HOME], "Current").await?;
     drill.connect("bergen", true).await?;
+    drill.await_copies("riga", &["bergen"], "Diverged").await?;
+    drill.await_copies("riga", &["bergen"], "Pending").await?;
     drill.await_copies("riga", &["bergen"], "Current").await?;
     drill.judge("partition", &MEMBERS, Some("bergen")).await?;
     for member in MEMBERS {

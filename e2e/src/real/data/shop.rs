@@ -66,7 +66,7 @@ fn copy_example(fleet: &RealFleet) -> Result<()> {
     let original = workspace::root().join("examples/shop");
     let copy = fleet.work.path().join("examples/shop");
     fs::create_dir_all(&copy)?;
-    for file in ["values.yaml", "hosting-policy.yaml", "workloads.yaml"] {
+    for file in ["values.yaml", "workloads.yaml"] {
         let text = fs::read_to_string(original.join(file))?
             .replace("registry.example/shop:1", POD_IMAGE)
             .replace("ghcr.io/cloudnative-pg/", "registry.example/");
@@ -84,10 +84,6 @@ async fn install_example(fleet: &RealFleet) -> Result<[Process; 2]> {
         machine
             .assign_load_balancer("hanse-system", "hanse-gateway")
             .await?;
-        if machine.name() != HOME {
-            let consent = install::block(README, "hosting-policy.yaml")?;
-            machine.shell(consent).await?;
-        }
     }
     let resolver = fleet.delegate_zone().await?;
     install::await_gateways(fleet, &format!("--resolver {RESOLVER}")).await?;
@@ -135,17 +131,24 @@ async fn await_guest_log(fleet: &RealFleet) -> Result<()> {
 
 /// Starts one client for each store. The clients end when they are dropped.
 pub(super) async fn start_clients(fleet: &RealFleet) -> Result<Vec<Process>> {
-    let testbed = Testbed::ready().await?;
     let mut clients = Vec::new();
     for store in STORES {
-        clients.push(Process::spawn(
-            "the client",
-            client(fleet, "write", store).await?,
-            &client_log(fleet, store),
-            testbed.reaper(),
-        )?);
+        clients.push(start_client(fleet, store).await?);
     }
     Ok(clients)
+}
+
+pub(super) async fn start_client(fleet: &RealFleet, store: Store) -> Result<Process> {
+    let (command, testbed) = (
+        client(fleet, "write", store).await?,
+        Testbed::ready().await?,
+    );
+    Ok(Process::spawn(
+        "the client",
+        command,
+        &client_log(fleet, store),
+        testbed.reaper(),
+    )?)
 }
 
 pub(super) fn read_log(fleet: &RealFleet, writes: &mut Writes) -> Result<()> {
@@ -160,7 +163,11 @@ pub(super) async fn list(fleet: &RealFleet, store: Store) -> Result<String> {
 
 async fn client(fleet: &RealFleet, job: &str, store: Store) -> Result<Command> {
     let program = Testbed::node_programs().await?.join("pod");
-    let url = format!("http://{HOST_NAME}/{}/", store.name);
+    let url = if STORES.iter().any(|of_shop| of_shop.name == store.name) {
+        format!("http://{HOST_NAME}/{}/", store.name)
+    } else {
+        format!("http://{}.apps.example.com/", store.name)
+    };
     let mut command = fleet.switch.namespace.command(program);
     command
         .args([job, "shop", &url, RESOLVER])

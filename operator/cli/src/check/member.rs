@@ -1,12 +1,14 @@
 //! The checks of an installed member, from its objects and its operator's findings. Pure.
 
-use std::collections::BTreeMap;
-
 use hanse_core::checkup::{Checkup, Probe};
 use hanse_crds::{FederationStatus, Member, MemberStatus, Quorum, names::OUTBOUND_ONLY};
 
 use super::line::Line;
-use crate::{federation::named, prose::count};
+use crate::{
+    federation::named,
+    prose::count,
+    votes::{ADD_VOTERS, DOMAINS, Votes},
+};
 
 pub(super) struct Membership {
     pub(super) federation: FederationStatus,
@@ -19,8 +21,7 @@ impl Membership {
         let mut lines = vec![self.version(), self.rights(), self.address(), self.quorum()];
         lines.extend(self.links());
         lines.extend(self.gateway());
-        lines.push(self.majority("owner", |member| member.status.as_ref()?.owner.as_deref()));
-        lines.push(self.majority("provider", |member| member.spec.provider.as_deref()));
+        lines.extend(DOMAINS.map(|(domain, of)| self.majority(domain, of)));
         lines
     }
 
@@ -169,7 +170,7 @@ impl Membership {
             Some(Quorum::Healthy) if voters < 3 => Line::warning(
                 "quorum",
                 &format!("{} cannot survive a loss", count(voters, "voter")),
-                "invite members until three have a `peer.address`: kubectl hanse invite --owner OWNER",
+                ADD_VOTERS,
             ),
             Some(Quorum::Healthy) => Line::passed("quorum", &format!("all {voters} voters vote")),
         }
@@ -222,19 +223,8 @@ impl Membership {
     /// Whether the loss of one owner or provider would take the quorum with it.
     fn majority(&self, domain: &'static str, of: fn(&Member) -> Option<&str>) -> Line {
         let voters = &self.federation.voters;
-        let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
-        let mut unknown = Vec::new();
-        for name in voters {
-            match named(&self.members, name)
-                .ok()
-                .and_then(of)
-                .filter(|value| !value.is_empty())
-            {
-                Some(value) => *votes.entry(value).or_default() += 1,
-                None => unknown.push(name.as_str()),
-            }
-        }
-        if let Some((name, held)) = votes.into_iter().find(|(_, held)| held * 2 >= voters.len()) {
+        let Votes { majority, unknown } = Votes::count(voters, &self.members, of);
+        if let Some((name, held)) = majority {
             let message = format!(
                 "'{name}' holds {held} of {}, so its loss ends the quorum",
                 count(voters.len(), "vote")

@@ -1,6 +1,6 @@
 //! The federation in the answer of `status`, and what is wrong with it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_crds::{
     Condition, ConditionStatus, Federation, FederationRole, FederationStatus, Lease, Member,
@@ -17,6 +17,7 @@ use super::finding::{Finding, LostMember, Safety};
 use crate::{
     federation::revocation,
     prose::{clean, count},
+    votes::{ADD_VOTERS, DOMAINS, Votes},
 };
 
 /// An operator reports every ten seconds at least. Five more are for its standby to take over.
@@ -45,6 +46,9 @@ pub(super) struct FederationRow {
     /// Those of them that do not vote now.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) silent_voters: BTreeSet<String>,
+    /// The owner and the provider that hold most votes, so that the loss of either ends the quorum.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) majority: BTreeMap<&'static str, String>,
     pub(super) height: Option<i64>,
     pub(super) head: Option<String>,
     pub(super) term: Option<i64>,
@@ -98,7 +102,12 @@ impl FederationRow {
         };
         let reported = reported_time.map(|it| written.unwrap_or(it));
         let silent_since = reported.filter(|it| now.duration_since(it.0) > patience);
+        let majority = DOMAINS.into_iter().filter_map(|(domain, name_of)| {
+            let (name, _) = Votes::count(&voters, members, name_of).majority?;
+            Some((domain, clean(name)))
+        });
         Self {
+            majority: majority.collect(),
             requests,
             revoked: revocation(&conditions).map(|it| clean(&it.message)),
             contradiction: conditions.iter().find(denied).map(|it| clean(&it.message)),
@@ -164,7 +173,7 @@ fn quorum_findings(federation: &FederationRow) -> Vec<Finding> {
         )),
         Some(Quorum::Healthy | Quorum::Degraded) if voters < VOTERS_TO_SURVIVE_A_LOSS => Some((
             Safety::AtRisk,
-            format!("the quorum has {}: with three or more it survives the loss of any one", count(voters, "voter")),
+            format!("the quorum has {}. To survive the loss of any one, {ADD_VOTERS}", count(voters, "voter")),
         )),
         Some(Quorum::Healthy | Quorum::Degraded) => None,
     };

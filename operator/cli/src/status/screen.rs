@@ -129,10 +129,25 @@ fn federation(row: &FederationRow, paint: Paint) -> String {
     [
         field("Federation", row.id.as_deref().unwrap_or("unknown")),
         field("Quorum", &format!("{quorum}, {voters}")),
+        majority(row),
         field("Ledger", &height),
         field("This member", &this_member(row, paint)),
     ]
     .concat()
+}
+
+fn majority(row: &FederationRow) -> String {
+    let holders = row.majority.iter();
+    let holders: Vec<_> = holders
+        .map(|(domain, name)| format!("{domain} {name}"))
+        .collect();
+    if holders.is_empty() {
+        return String::new();
+    }
+    field(
+        "Majority",
+        &format!("the loss of {} ends the quorum", holders.join(" or ")),
+    )
 }
 
 fn this_member(row: &FederationRow, paint: Paint) -> String {

@@ -124,6 +124,9 @@ impl Level {
     /// An edit reaches the hosts in stages, and an owner may restart pods.
     pub const ROLLOUTS: Self = Self(4);
 
+    /// A member may be a witness, and a workload may have a source.
+    pub const SOURCES: Self = Self(4);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(4);
 

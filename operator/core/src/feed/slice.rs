@@ -147,6 +147,9 @@ pub struct MemberView {
     /// Whether its owner has vouched for it, as it must for each member after its first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub vouched: bool,
+    /// Whether it only votes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_witness: bool,
     /// Its owner's description of it.
     pub attributes: Attributes,
     /// The version of its operator; empty until it has reported one.

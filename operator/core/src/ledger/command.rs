@@ -133,6 +133,15 @@ pub enum Command {
         /// The proof that it holds the invitation.
         proof: Signature,
     },
+    /// A newcomer enters as a witness: for good, it only votes. The fields are those of [`Self::Admit`].
+    AdmitWitness {
+        /// Which invitation it uses.
+        invitation: PublicKey,
+        /// The issuer.
+        newcomer: Newcomer,
+        /// The proof that it holds the invitation.
+        proof: Signature,
+    },
     /// A member leaves, or is revoked by a member of its own owner or by the one that invited it.
     Revoke {
         /// Which member.
@@ -405,6 +414,7 @@ impl Command {
             Self::DecideData { .. } | Self::Attest { .. } => (Lane::Member, Level::SAFE_DATA),
             Self::Judge { .. } | Self::Steer { .. } => (Lane::Member, Level::ROLLOUTS),
             Self::Try { .. } => (Lane::Member, Level::TRIALS),
+            Self::AdmitWitness { .. } => (Lane::Member, Level::SOURCES),
             Self::Stray { .. } => (Lane::Member, Level::SUCCESSIONS),
             Self::RaiseLevel { .. }
             | Self::SettleTimings { .. }

@@ -56,6 +56,7 @@ mod rollouts;
 mod room;
 mod rows;
 mod seats;
+mod sources;
 mod steering;
 mod succession;
 mod suppose;
@@ -368,6 +369,15 @@ impl State {
                 newcomer,
                 proof,
             } => self.admit(index, signed, invitation, newcomer, &proof)?,
+            Command::AdmitWitness {
+                invitation,
+                newcomer,
+                proof,
+            } => {
+                let name = newcomer.name.clone();
+                self.admit(index, signed, invitation, newcomer, &proof)?;
+                self.member_mut(&name)?.trust.is_witness = true;
+            }
             asked => return self.execute_for_member(index, signed, asked),
         }
         Ok(index)
@@ -384,7 +394,10 @@ impl State {
             Command::PutWorkload { key, base, spec } => {
                 return self.put_workload(index, issuer, signed, &key, base, spec);
             }
-            Command::Found { .. } | Command::Admit { .. } | Command::Try { .. } => Ok(()),
+            Command::Found { .. }
+            | Command::Admit { .. }
+            | Command::AdmitWitness { .. }
+            | Command::Try { .. } => Ok(()),
             Command::Invite {
                 invitation,
                 owner,

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
+pub use self::source::{SOURCE_LABEL, Source};
 use crate::{
     domain::FailureDomain,
     id::{Digest, Namespace, ObjectName},
@@ -62,6 +63,7 @@ mod sealed;
 mod services;
 mod share;
 mod size;
+mod source;
 mod spread;
 mod surge;
 mod task;
@@ -320,6 +322,9 @@ pub struct WorkloadSpec {
     /// The earlier revisions of a workload with `rollout`. They are not part of the digest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revisions: Option<Box<Revisions>>,
+    /// The running application that its manifests are read from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<Box<Source>>,
 }
 
 /// For serde: default values are not written.
@@ -366,6 +371,7 @@ impl WorkloadSpec {
             data: None,
             rollout: None,
             revisions: None,
+            source: None,
         })
     }
 
@@ -446,6 +452,7 @@ impl WorkloadSpec {
             (self.failover.hard_stop, Level::HARD_STOPS),
             (!self.traffic.is_empty(), Level::TRAFFIC),
             (self.data.is_some(), Level::DATA),
+            (self.source.is_some(), Level::SOURCES),
             (
                 self.data.as_deref().is_some_and(DataRules::needs_safe_data),
                 Level::SAFE_DATA,

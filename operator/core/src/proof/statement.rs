@@ -100,9 +100,9 @@ impl Statement {
     #[must_use]
     pub fn holds(&self, state: &State) -> bool {
         match self {
-            Self::Author { owner, key } => state
-                .member_of(key)
-                .is_some_and(|(_, row)| row.owner == *owner && !row.lease.is_revoked()),
+            Self::Author { owner, key } => state.member_of(key).is_some_and(|(_, row)| {
+                row.owner == *owner && !row.lease.is_revoked() && !row.is_witness()
+            }),
             Self::Current {
                 workload,
                 signature,

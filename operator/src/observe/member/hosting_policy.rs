@@ -16,7 +16,7 @@ use hanse_core::{
     state::Outcome,
     workload::GroupKind,
 };
-use hanse_crds::{Grant as WrittenGrant, GrantedKind, HostingPolicy, PodSecurity as WrittenLevel};
+use hanse_crds::{Grant as WrittenGrant, HostingPolicy, PodSecurity as WrittenLevel};
 use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -222,7 +222,6 @@ fn grant_of(written: &WrittenGrant) -> Result<Grant, ParseIdError> {
         name: _,
         owner,
         namespaces,
-        kinds,
         namespace,
         pod_security,
         quota,
@@ -236,9 +235,9 @@ fn grant_of(written: &WrittenGrant) -> Result<Grant, ParseIdError> {
             .map(|name| name.parse())
             .collect::<Result<_, ParseIdError>>()
     };
-    let kinds = kinds.iter().map(|GrantedKind { group, kind }| GroupKind {
-        group: group.clone(),
-        kind: kind.clone(),
+    let kinds = written.all_kinds().map(|(group, kind)| GroupKind {
+        group: group.to_owned(),
+        kind: kind.to_owned(),
     });
     Ok(Grant {
         grantee: match owner.as_str() {
@@ -272,7 +271,7 @@ fn grant_of(written: &WrittenGrant) -> Result<Grant, ParseIdError> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use hanse_crds::HostingPolicySpec;
+    use hanse_crds::{GrantedKind, HostingPolicySpec};
 
     use super::*;
 

@@ -79,7 +79,9 @@ impl Observer<'_> {
             slice
                 .members
                 .iter()
-                .find(|(_, row)| row.owner == self.cluster.owner && row.lease.is_held())
+                .find(|(_, row)| {
+                    row.owner == self.cluster.owner && row.lease.is_held() && !row.is_witness
+                })
                 .map(|(name, _)| name)
         };
         owned.home == *here
@@ -140,7 +142,9 @@ impl Observer<'_> {
     pub(super) fn mark_companions(&self, seen: &Slice, newest: &Slice, agenda: &Agenda<ObjectKey>) {
         let is_held = |slice: &Slice, member: &MemberName| {
             let row = slice.members.get(member);
-            row.is_some_and(|row| row.owner == self.cluster.owner && row.lease.is_held())
+            row.is_some_and(|row| {
+                row.owner == self.cluster.owner && row.lease.is_held() && !row.is_witness
+            })
         };
         let is_lost = changed_keys(&seen.members, &newest.members)
             .any(|member| is_held(seen, member) && !is_held(newest, member));

@@ -335,7 +335,7 @@ impl<'a> Sealing<'a> {
             let kept = || stored_reference(stored?, manifest);
             let Some(read) = kept()
                 .filter(|reference| self.is_read_elsewhere(reference))
-                .or_else(|| self.shareable.read(manifest, &key.namespace, here))
+                .or_else(|| self.shareable.read(manifest, key, here))
                 .or_else(kept)
             else {
                 let namespace = &key.namespace;

@@ -1,14 +1,17 @@
 //! The Secrets and `ConfigMap`s that workloads may refer to. Only objects with the label `hanse.dev/shareable: "true"` are watched, so a
-//! reference reads no other object.
+//! reference reads no other object. A workload with a source also has the Secrets of its last capture.
+
+use std::collections::BTreeMap;
 
 use hanse_core::{
-    id::{MemberName, Namespace},
+    id::{MemberName, WorkloadKey},
     workload::{Manifest, REFERENCE_ANNOTATION},
 };
 use hanse_crds::names;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client};
-use serde_json::json;
+use parking_lot::Mutex;
+use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{
@@ -22,6 +25,8 @@ use crate::cluster::{
 pub(in crate::observe) struct Shareable {
     secrets: Watched<Secret>,
     maps: Watched<ConfigMap>,
+    /// By the namespace and the name of the workload.
+    pub(super) captured: Mutex<BTreeMap<ObjectKey, Vec<Value>>>,
 }
 
 impl Shareable {
@@ -41,16 +46,27 @@ impl Shareable {
         self.maps.tell(agenda);
     }
 
+    fn captured_secret(&self, workload: &WorkloadKey, name: &str) -> Option<Value> {
+        let captured = self.captured.lock();
+        let secrets = captured.get(&(workload.namespace.to_string(), workload.name.to_string()))?;
+        let mut secrets = secrets.iter();
+        secrets
+            .find(|secret| secret["metadata"]["name"] == name)
+            .cloned()
+    }
+
     /// `reference` with the type and the values of its object here; `None` if there is no such shareable object.
     pub(super) fn read(
         &self,
         reference: &Manifest,
-        namespace: &Namespace,
+        workload: &WorkloadKey,
         here: &MemberName,
     ) -> Option<Manifest> {
-        let key = (namespace.to_string(), reference.name.clone());
+        let key = (workload.namespace.to_string(), reference.name.clone());
         let source = match reference.kind.as_str() {
-            "Secret" => json!(*self.secrets.get(&key)?.ok()?),
+            "Secret" => self
+                .captured_secret(workload, &reference.name)
+                .or_else(|| Some(json!(*self.secrets.get(&key)?.ok()?)))?,
             _ => json!(*self.maps.get(&key)?.ok()?),
         };
         let mut object = Manifest::reference_to(&reference.kind, &reference.name);

@@ -40,11 +40,14 @@ pub(super) fn copied_spec(
         .map(|reference| Manifest::reference_to(reference.kind.as_str(), &reference.name));
     let manifests = spec.manifests.iter().cloned().chain(references).collect();
     let mut checked = WorkloadSpec::unchecked(manifests, rules)?;
-    if spec.data.is_some() {
-        checked.data = convert::read("data", &spec.data)?.pop();
-        checked.failover = failover(&spec.failover);
+    checked.data = convert::read("data", &spec.data)?.pop();
+    let mut failover = failover(&spec.failover);
+    if let Some(data) = &checked.data {
+        data.complete(&mut failover);
+        checked.failover = failover;
         checked.preemptible = spec.preemptible;
     }
+    checked.source = convert::read("source", &spec.source)?.pop();
     checked.check(namespace)?;
     let overrides: Vec<Override> = convert::read("overrides", &spec.overrides)?;
     check_overrides(&checked.manifests, &overrides)?;
@@ -57,7 +60,7 @@ pub(super) fn copied_spec(
         bundle: convert::read("bundle", &spec.bundle)?.pop(),
         overrides,
         suspend: spec.suspend,
-        failover: failover(&spec.failover),
+        failover,
         volumes: Volumes {
             on_move: spec.volumes.on_move.convert(),
             on_delete: spec.volumes.on_delete.convert(),
@@ -195,6 +198,7 @@ pub(crate) fn object_of(spec: &WorkloadSpec) -> FederatedWorkloadSpec {
         bundle: convert::write(spec.bundle.as_slice()).pop(),
         data: convert::write(spec.data.as_slice()).pop(),
         rollout: convert::write(spec.rollout.as_slice()).pop(),
+        source: convert::write(spec.source.as_slice()).pop(),
     }
 }
 

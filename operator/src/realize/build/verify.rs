@@ -16,6 +16,7 @@ use hanse_core::{
     workload::{FenceImage, Manifest, ManifestId, Mode, Share, SpecError, Values, WorkloadSpec},
 };
 
+use crate::realize::objects::inventory::Observed;
 use crate::{realize::objects::inventory::Inventory, seal::SealError};
 
 /// A placement with all inputs of its verification. The first of five steps.
@@ -181,6 +182,11 @@ impl<'a> Verified<'a> {
     /// Sets the record of a guest that its inventory gets.
     pub(crate) fn set_stay(&mut self, stay: Stay) {
         self.inventory.get_or_insert_default().stay = stay;
+    }
+
+    /// Sets the record of a source that its inventory gets.
+    pub(crate) fn set_observed(&mut self, observed: Observed) {
+        self.inventory.get_or_insert_default().source = Some(observed.into());
     }
 
     /// The workload's inventory from earlier rounds, with the epoch and the command of this placement.

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use hanse_core::{id::WorkloadKey, workload::GroupKind};
+use hanse_core::id::WorkloadKey;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
@@ -39,11 +39,8 @@ impl Copies<'_> {
 
     /// Applies `object` with the rights of the workload's manifests, and returns it as the API server has it.
     pub(super) async fn put(&self, namespace: &str, object: &Value) -> Result<Value, CallError> {
-        let actor = match self.cluster.isolation.workload_role {
-            Some(_) => Actor::Applier,
-            None => Actor::Operator,
-        };
-        let (id, how) = (id_of(namespace, object), applying());
+        let actor = Actor::of(self.cluster);
+        let (id, how) = (ObjectId::of_object(namespace, object), applying());
         self.objects
             .write(&id, "v1", object, Write::Apply(&how), actor)
             .await
@@ -53,20 +50,5 @@ impl Copies<'_> {
     pub(super) async fn fetch(&self, id: &ObjectId) -> Result<Value, CallError> {
         let found = self.objects.get(id, "v1").await?;
         Ok(serde_json::to_value(found).unwrap_or_default())
-    }
-}
-
-pub(super) fn id_of(namespace: &str, object: &Value) -> ObjectId {
-    let GroupKind { group, kind } = GroupKind::of(object);
-    let name = object["metadata"]["name"].as_str().unwrap_or_default();
-    named(namespace, (&group, &kind), name)
-}
-
-pub(super) fn named(namespace: &str, (group, kind): (&str, &str), name: &str) -> ObjectId {
-    ObjectId {
-        group: group.to_owned(),
-        kind: kind.to_owned(),
-        namespace: namespace.to_owned(),
-        name: name.to_owned(),
     }
 }

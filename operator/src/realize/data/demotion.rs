@@ -22,6 +22,11 @@ impl Copies<'_> {
         let Some(inventory) = self.inventories.lock().get(key).cloned() else {
             return Ok(false);
         };
+        if let Some(observed) = &inventory.source
+            && Box::pin(self.sources.stop(key, observed)).await?.is_some()
+        {
+            return Ok(true);
+        }
         for (id, entry, _) in inventory.to_stop() {
             let Some(object) = self.objects.get(id, &entry.version).await? else {
                 continue;

@@ -10,10 +10,13 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Api, api::ListParams};
 use serde_json::json;
 
-use super::{Copies, chores::id_of};
+use super::Copies;
 use crate::{
     cluster::{CallError, agenda::Next, bounded},
-    realize::state::chore::{Chore, Save},
+    realize::{
+        objects::id::ObjectId,
+        state::chore::{Chore, Save},
+    },
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(3);
@@ -61,10 +64,14 @@ impl Copies<'_> {
         };
         // The claim of an earlier save may have been enlarged, and the pods of a Job cannot change.
         let (store, job) = (database.store(), database.job(save.epoch, &save.image));
-        if self.fetch(&id_of(namespace, &store)).await?.is_null() {
+        if self
+            .fetch(&ObjectId::of_object(namespace, &store))
+            .await?
+            .is_null()
+        {
             self.put(namespace, &store).await?;
         }
-        let id = id_of(namespace, &job);
+        let id = ObjectId::of_object(namespace, &job);
         let found = self.fetch(&id).await?;
         if found.is_null() {
             self.put(namespace, &job).await?;

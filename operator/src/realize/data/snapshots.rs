@@ -17,12 +17,14 @@ use tracing::warn;
 
 use super::{
     Copies,
-    chores::named,
     polls::{address_of, running},
 };
 use crate::{
     cluster::{CallError, agenda::Next},
-    realize::state::chore::{Mover, Snapshots},
+    realize::{
+        objects::id::ObjectId,
+        state::chore::{Mover, Snapshots},
+    },
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -152,7 +154,9 @@ impl Copies<'_> {
     ) -> Result<Step, CallError> {
         let [deployments, claims, _] = Snapshot::KINDS;
         let name = format!("hanse-data-{}", key.id());
-        let deployment = self.fetch(&named(namespace, deployments, &name)).await?;
+        let deployment = self
+            .fetch(&ObjectId::named(namespace, deployments, &name))
+            .await?;
         let snapshot = Snapshot::new(key, order, &mover.pod, &deployment);
         let taken = self.put(namespace, &snapshot.volume_snapshot()).await?;
         if taken["status"]["readyToUse"] != true {
@@ -164,7 +168,7 @@ impl Copies<'_> {
             });
         }
         let source = self
-            .fetch(&named(namespace, claims, snapshot.source()))
+            .fetch(&ObjectId::named(namespace, claims, snapshot.source()))
             .await?;
         let claim = self
             .put(namespace, &snapshot.claim(&source, &taken))
@@ -186,7 +190,7 @@ impl Copies<'_> {
     /// Deletes the objects of this mover's pod that belong to no order.
     async fn delete_leftovers(&self, chore: &Snapshots, mover: &Mover) -> Result<(), CallError> {
         for kind in Snapshot::KINDS {
-            let of_kind = named(&chore.namespace, kind, "").group_kind();
+            let of_kind = ObjectId::named(&chore.namespace, kind, "").group_kind();
             let Some(served) = self.objects.any_version(&of_kind, "v1").await? else {
                 continue;
             };
@@ -205,7 +209,7 @@ impl Copies<'_> {
                 .visit(&served, &chore.namespace, which, collect)
                 .await?;
             for metadata in leftovers {
-                let id = named(
+                let id = ObjectId::named(
                     &chore.namespace,
                     kind,
                     metadata.name.as_deref().unwrap_or_default(),

@@ -29,6 +29,22 @@ impl ObjectId {
         }
     }
 
+    /// The id of a whole object in `namespace`.
+    pub(crate) fn of_object(namespace: &str, object: &serde_json::Value) -> Self {
+        let GroupKind { group, kind } = GroupKind::of(object);
+        let name = object["metadata"]["name"].as_str().unwrap_or_default();
+        Self::named(namespace, (&group, &kind), name)
+    }
+
+    pub(crate) fn named(namespace: &str, (group, kind): (&str, &str), name: &str) -> Self {
+        Self {
+            group: group.to_owned(),
+            kind: kind.to_owned(),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        }
+    }
+
     /// The manifest that this object is of.
     pub(crate) fn manifest(&self) -> ManifestId {
         ManifestId {

@@ -15,6 +15,7 @@ use hanse_core::{
     id::{Epoch, FederationId, Generation, PublicKey, WorkloadKey},
     rollout::Assignment,
     slice::FederationView,
+    source::Hold,
     workload::{Bundle, GroupKind, ScalePath, Stop},
 };
 use hanse_crds::names;
@@ -73,9 +74,25 @@ pub(crate) struct Inventory {
     /// The last request to restart a pod that was carried out, or that is older than the workload's pods here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) restarted: Option<Epoch>,
+    /// The objects that another tool deploys, if this member is the workload's source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) source: Option<Box<Observed>>,
     /// Whether it is stored in format 1, so that its objects may still have the marks of that format.
     #[serde(skip)]
     pub(crate) needs_migration: bool,
+}
+
+/// The objects of a source. They get Hanse's labels and no annotation, so nothing that deletes, stops or applies takes them for its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Observed {
+    pub(crate) namespace: String,
+    /// The objects with a health or an address, each with its version.
+    pub(crate) objects: Vec<(ObjectId, String)>,
+    /// Whether the workload is to run here.
+    pub(crate) runs: bool,
+    /// The pods of a `Single`.
+    pub(crate) hold: Option<Hold>,
 }
 
 fn is_blank(stay: &Stay) -> bool {
@@ -113,7 +130,20 @@ impl Inventory {
     pub(crate) fn kinds(&self) -> Vec<(GroupKind, String)> {
         let kinds = self.objects.iter();
         let kinds = kinds.map(|(id, entry)| (id.group_kind(), entry.version.clone()));
-        kinds.collect::<BTreeMap<_, _>>().into_iter().collect()
+        let observed = self
+            .observed()
+            .map(|(id, version)| (id.group_kind(), version.clone()));
+        kinds
+            .chain(observed)
+            .collect::<BTreeMap<_, _>>()
+            .into_iter()
+            .collect()
+    }
+
+    /// The objects of a source in which the workload is to run.
+    pub(crate) fn observed(&self) -> impl Iterator<Item = &(ObjectId, String)> {
+        let running = self.source.iter().filter(|source| source.runs);
+        running.flat_map(|source| &source.objects)
     }
 
     /// The objects that must not run while this member's lease is over, and how each is stopped.
@@ -125,6 +155,10 @@ impl Inventory {
     /// Whether anything here must not run while this member's lease is over.
     pub(crate) fn stops_with_lease(&self) -> bool {
         self.to_stop().next().is_some()
+            || self
+                .source
+                .as_ref()
+                .is_some_and(|source| source.hold.is_some())
     }
 
     /// The objects with Hanse's marks, each with where it has its replicas if it scales.
@@ -133,7 +167,11 @@ impl Inventory {
             // A Namespace that existed before has none.
             entry.made || !id.is("", "Namespace")
         });
+        let observed = self
+            .observed()
+            .map(|(id, _)| (id.clone(), ScalePath::default()));
         made.map(|(id, entry)| (id.clone(), entry.scale.clone()))
+            .chain(observed)
             .collect()
     }
 }

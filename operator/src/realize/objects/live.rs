@@ -25,7 +25,12 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{id::ObjectId, marks::workload_of, owned::light, served_in_any_version};
+use super::{
+    id::ObjectId,
+    marks::{observer_of, workload_of},
+    owned::light,
+    served_in_any_version,
+};
 use crate::cluster::{
     Failures,
     agenda::{Agenda, backoff},
@@ -43,6 +48,8 @@ pub(crate) struct Live {
     /// The objects that were seen to have ended by themselves. A Job can be deleted by its time to live before a round sees it.
     /// Each with the hash of its manifest: another object may have taken its name.
     ended: Arc<Mutex<BTreeMap<ObjectId, (End, Digest)>>>,
+    /// The workloads whose source is this member.
+    pub(crate) sources: Arc<Mutex<BTreeSet<WorkloadKey>>>,
     stop: CancellationToken,
 }
 
@@ -82,6 +89,7 @@ impl Live {
             objects: Arc::default(),
             watched: Arc::default(),
             ended: Arc::default(),
+            sources: Arc::default(),
             stop,
         }
     }
@@ -209,7 +217,9 @@ impl Live {
 
     fn changed(&self, kind: &GroupKind, version: &str, object: &DynamicObject) -> Option<ObjectId> {
         let id = id_of(kind, object);
-        let key = workload_of(&object.metadata)?;
+        let is_observed = |key: &WorkloadKey| self.sources.lock().contains(key);
+        let observer = || observer_of(&object.metadata).filter(is_observed);
+        let key = workload_of(&object.metadata).or_else(observer)?;
         let value = light(typed(kind, version, object));
         if self.put(&id, &key, &value) {
             self.agenda.mark(key);
@@ -277,7 +287,11 @@ fn is_not_served(error: &watcher::Error) -> bool {
 }
 
 /// The object with its version and kind, which the items of a list do not carry.
-fn typed(GroupKind { group, kind }: &GroupKind, version: &str, object: &DynamicObject) -> Value {
+pub(crate) fn typed(
+    GroupKind { group, kind }: &GroupKind,
+    version: &str,
+    object: &DynamicObject,
+) -> Value {
     let mut value = serde_json::to_value(object).unwrap_or_default();
     value["apiVersion"] = if group.is_empty() {
         json!(version)

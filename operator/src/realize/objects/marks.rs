@@ -73,3 +73,15 @@ pub(crate) fn workload_of(metadata: &ObjectMeta) -> Option<WorkloadKey> {
     let label = metadata.labels.as_ref()?.get(names::WORKLOAD_LABEL)?;
     (*label == key.id()).then_some(key)
 }
+
+/// The workload whose source has this object, which has Hanse's labels and no annotation.
+pub(crate) fn observer_of(metadata: &ObjectMeta) -> Option<WorkloadKey> {
+    let label = |name: &str| metadata.labels.as_ref()?.get(name);
+    let key = WorkloadKey {
+        owner: label(names::OWNER_LABEL)?.parse().ok()?,
+        namespace: label(names::WORKLOAD_NAMESPACE_LABEL)?.parse().ok()?,
+        name: label(names::WORKLOAD_NAME_LABEL)?.parse().ok()?,
+    };
+    let is_marked = *label(names::WORKLOAD_LABEL)? == key.id() && !names::is_stand_in(metadata);
+    is_marked.then_some(key)
+}

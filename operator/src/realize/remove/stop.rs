@@ -7,8 +7,11 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use futures::{StreamExt, stream};
-use hanse_core::mutation::{Mutation, is_on};
+use futures::{StreamExt, future::join_all, stream};
+use hanse_core::{
+    id::WorkloadKey,
+    mutation::{Mutation, is_on},
+};
 use tokio::time::{sleep, sleep_until, timeout, timeout_at};
 use tracing::{info, warn};
 
@@ -20,10 +23,11 @@ use crate::{
             Objects,
             id::ObjectId,
             inventories::Inventories,
-            inventory::Inventory,
+            inventory::{Inventory, Observed},
             live::Live,
             stop::{Running, is_stopped},
         },
+        source::Sources,
     },
 };
 
@@ -40,6 +44,7 @@ pub(crate) struct Stopper<'a> {
     pub(crate) ledger: Ledger<'a>,
     pub(crate) objects: &'a Objects,
     pub(crate) live: &'a Live,
+    pub(in crate::realize) sources: &'a Sources<'a>,
     pub(crate) inventories: &'a Inventories<'a>,
 }
 
@@ -74,8 +79,26 @@ impl Stopper<'_> {
                     }
                 }
             }
+            Box::pin(self.hold_sources()).await;
             sleep(AGAIN).await;
         }
+    }
+
+    async fn hold_sources(&self) {
+        let sources: Vec<_> = {
+            let inventories = self.inventories.lock();
+            let sources = inventories
+                .iter()
+                .filter_map(|(key, inventory)| Some((key.clone(), inventory.source.clone()?)));
+            sources.collect()
+        };
+        let hold = async |(key, observed): (WorkloadKey, Box<Observed>)| {
+            if let Ok(Err(error)) = timeout(STOPS_WITHIN, self.sources.stop(&key, &observed)).await
+            {
+                warn!(workload = %key, %error, "cannot hold the workload after this member's lease expired; retrying");
+            }
+        };
+        join_all(sources.into_iter().map(hold)).await;
     }
 
     /// Waits until this member's lease may be over.

@@ -10,6 +10,7 @@ use hanse_core::{
 };
 
 use super::Reporter;
+use crate::realize::objects::inventory::Inventory;
 
 impl Reporter<'_> {
     /// The report about the objects of a placement.
@@ -64,6 +65,24 @@ impl Reporter<'_> {
         {
             report.message = bounded(&left.join("; "));
         }
+        if self.is_uninstalled(key) {
+            report.desired = Some(0);
+            "the source is empty; install the application again, or delete the workload"
+                .clone_into(&mut report.message);
+        }
         report
+    }
+
+    /// Whether this member is the workload's source, and has no object with pods any more.
+    fn is_uninstalled(&self, key: &WorkloadKey) -> bool {
+        let inventories = self.inventories.lock();
+        let observed = inventories
+            .get(key)
+            .into_iter()
+            .flat_map(Inventory::observed);
+        let mut running = observed
+            .filter(|(id, _)| id.group_kind().pod_pointer().is_some())
+            .peekable();
+        running.peek().is_some() && running.all(|(id, _)| self.live.get(id).is_none())
     }
 }

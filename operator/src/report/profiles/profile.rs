@@ -42,7 +42,8 @@ pub(super) fn profiles(
     own: &MemberName,
     quorate: bool,
 ) -> BTreeMap<String, Profile> {
-    let members = slice.members.iter().filter_map(|(name, row)| {
+    let clusters = slice.members.iter().filter(|(_, row)| !row.is_witness);
+    let members = clusters.filter_map(|(name, row)| {
         let known = health(&row.lease, slice.heard_of(name))?;
         let health = if quorate || name == own {
             known

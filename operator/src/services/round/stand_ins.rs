@@ -106,7 +106,9 @@ impl Rounds<'_> {
             .removals
             .get(&service.workload)
             .is_some_and(|it| !it.deleted);
-        let is_left_behind = is_own && moves_away && objects::can_stand_in(&live);
+        // The Service of a source has the label alone.
+        let was_applied = live.annotations().contains_key(names::WORKLOAD_ANNOTATION);
+        let is_left_behind = is_own && was_applied && moves_away && objects::can_stand_in(&live);
         if !(is_stand_in || is_left_behind) {
             return Ok(is_own);
         }

@@ -293,6 +293,7 @@ mod tests {
             owner: "acme".parse().unwrap(),
             key: PrivateKey::from_seed(&[1; 32]).public(),
             vouched: false,
+            is_witness: false,
             attributes: crate::command::Attributes::default(),
             version: version.to_string(),
             memory: 0,

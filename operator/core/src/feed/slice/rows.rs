@@ -58,6 +58,7 @@ pub(super) fn member(state: &State, name: &MemberName) -> Option<MemberView> {
         owner: row.owner.clone(),
         key: row.key,
         vouched: row.voucher.is_some(),
+        is_witness: row.is_witness(),
         attributes: row.attributes.clone(),
         version: row.version.clone(),
         level: row.level,

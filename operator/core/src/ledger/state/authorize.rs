@@ -2,7 +2,7 @@
 
 use super::{Member, Rejection, State, room::check_bytes};
 use crate::{
-    command::{Command, SignedCommand},
+    command::{Command, Lane, SignedCommand},
     grant::consent,
     id::{MemberName, WorkloadKey},
     level::Level,
@@ -26,7 +26,15 @@ impl State {
             });
         }
         check_bytes(signed, command)?;
-        let permission = self.permission(name, member, command);
+        let permission = if member.is_witness() && !is_for_a_witness(command) {
+            Permission::of(
+                false,
+                "this command",
+                "members with a cluster, and this member is a witness",
+            )
+        } else {
+            self.permission(name, member, command)
+        };
         if permission.granted {
             Ok(name.clone())
         } else {
@@ -134,6 +142,7 @@ impl State {
             }
             Command::Found { .. }
             | Command::Admit { .. }
+            | Command::AdmitWitness { .. }
             | Command::Describe { .. }
             | Command::Withdraw { .. }
             | Command::RotateKey { .. }
@@ -152,6 +161,15 @@ impl State {
             | Command::ConfirmRemoval { .. } => Permission::of(true, "", ""),
         }
     }
+}
+
+/// A witness keeps its seat and may lead. So its stolen key edits no workload, invites nobody, and gets no key to a Secret.
+fn is_for_a_witness(command: &Command) -> bool {
+    command.lane() == Lane::Leader
+        || matches!(
+            command,
+            Command::Describe { .. } | Command::Volunteer { .. } | Command::ChangeAddress { .. }
+        )
 }
 
 /// Whether a member may issue a command, with the phrases for a refusal: the action (`what`) and its permitted issuers (`by`).

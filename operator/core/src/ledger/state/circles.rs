@@ -240,7 +240,7 @@ impl State {
 impl Audience {
     /// Whether `member` may open Secrets of `tenant`. Every cluster of the tenant may, because each can edit the workload.
     fn includes(&self, tenant: &OwnerName, name: &MemberName, member: &Member) -> bool {
-        if member.lease.is_revoked() {
+        if member.lease.is_revoked() || member.is_witness() {
             return false;
         }
         let is_trusted = self.owners.trust(tenant, &member.owner)

@@ -219,6 +219,10 @@ impl State {
             (Some(_), None) => {
                 let primary = self.placements.of(key).next();
                 let mut lineage = primary.map(|(host, row)| Lineage::new(host.clone(), row.epoch));
+                // The data of a source exists before the first placement.
+                if let Some(source) = &spec.source {
+                    lineage = Some(Lineage::new(source.member.clone(), Epoch(index)));
+                }
                 if let Some(lineage) = &mut lineage {
                     lineage.consents.adopt = self.adoption(index);
                 }

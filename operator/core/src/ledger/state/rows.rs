@@ -122,6 +122,12 @@ pub struct Member {
 }
 
 impl Member {
+    /// Whether it only votes: it has no cluster, hosts nothing, and does not speak for its owner.
+    #[must_use]
+    pub fn is_witness(&self) -> bool {
+        self.trust.is_witness
+    }
+
     /// The value of a label of the member called `name`; see [`Attributes::label`].
     #[must_use]
     pub fn label<'a>(&'a self, name: &'a MemberName, key: &str) -> Option<&'a str> {
@@ -450,6 +456,9 @@ pub struct MemberTrust {
     /// Whether its owner still lacks the endorsement of most voting owners.
     #[serde(skip_serializing_if = "is_default")]
     pub unendorsed: bool,
+    /// Whether it entered as a witness.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_witness: bool,
     /// The rotations that led to its key, the newest first.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) links: Vec<Link>,

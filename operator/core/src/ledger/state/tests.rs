@@ -35,6 +35,7 @@ mod placements;
 mod properties;
 mod rollouts;
 mod slices;
+mod sources;
 mod succession;
 mod terms;
 mod trust;

@@ -63,6 +63,7 @@ impl State {
             return Err(Rejection::Conflict { base, current });
         }
         self.check_room(key, existing, signed)?;
+        self.check_source(key, existing, &spec)?;
         if spec
             .data
             .as_ref()
@@ -249,6 +250,9 @@ impl State {
         seen: Generation,
         orphan: bool,
     ) -> Result<(), Rejection> {
+        if !orphan {
+            self.check_data_is_in_source(key)?;
+        }
         let Some(workload) = self.workloads.get_mut(key) else {
             // It is gone already.
             return Ok(());

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Orders, Role, snapshot::SNAPSHOT_KIND, volumes::CLAIM};
+use super::{Orders, Role};
 use crate::{
     id::WorkloadKey,
     workload::{
@@ -16,6 +16,9 @@ pub const DATA_LABEL: &str = "hanse.dev/data";
 
 /// No pod has this label. Kubernetes would keep the old endpoints of a Service that loses its selector.
 const ELSEWHERE_LABEL: &str = "hanse.dev/primary-is-elsewhere";
+
+pub(super) const CLAIM: &str = "PersistentVolumeClaim";
+pub(super) const SNAPSHOT_KIND: (&str, &str) = ("snapshot.storage.k8s.io", "VolumeSnapshot");
 
 /// A way to copy data. One controller runs all drivers.
 pub struct Driver {

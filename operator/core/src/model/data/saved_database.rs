@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use super::{
     cloudnative_pg::POSTGRES_USER,
-    driver::{object_name, owned_by},
+    driver::{CLAIM, object_name, owned_by},
     guard::NODE,
-    volumes::{CLAIM, MEBIBYTE, STORE_FACTOR},
+    volumes::{MEBIBYTE, STORE_FACTOR},
 };
 use crate::{
     capacity::thousandths,

@@ -3,16 +3,11 @@
 
 use serde_json::{Value, json};
 
-use super::{
-    driver::{object_name, owned_by},
-    volumes::CLAIM,
-};
+use super::driver::{CLAIM, SNAPSHOT_KIND, object_name, owned_by};
 use crate::id::WorkloadKey;
 
 /// The label of these objects and of the reader's pod, with the id of the mover's order.
 pub const SNAPSHOT_LABEL: &str = "hanse.dev/snapshot";
-
-pub(super) const SNAPSHOT_KIND: (&str, &str) = ("snapshot.storage.k8s.io", "VolumeSnapshot");
 
 /// An order of a primary's mover, with the objects that the API server has.
 pub struct Snapshot<'a> {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{
     Orders, Role,
-    driver::{DATA_LABEL, Driver, Probe, Site, object_at, object_name, prepend},
+    driver::{CLAIM, DATA_LABEL, Driver, Probe, Site, object_at, object_name, prepend},
     guard::{self, DATA_NODE_LABEL, NODE, REQUIRED, beside},
 };
 use crate::{
@@ -44,7 +44,6 @@ pub(super) static DRIVER: Driver = Driver {
     consistency: "Live",
 };
 
-pub(super) const CLAIM: &str = "PersistentVolumeClaim";
 const MAX_CLAIMS: usize = 16;
 const MOVER_WAVE: u8 = LAST_PASSIVE_WAVE + 1;
 

@@ -15,6 +15,7 @@ use crate::{
 impl WorkloadSpec {
     /// The checks of [`WorkloadSpec::new`], for a specification that arrived as bytes: every replica repeats them.
     pub fn check(&self, namespace: &Namespace) -> Result<(), SpecError> {
+        self.check_source()?;
         if !(1..=MAX_MANIFESTS).contains(&self.manifests.len()) {
             return Err(SpecError::ManifestCount(self.manifests.len()));
         }

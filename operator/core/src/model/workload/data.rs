@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Manifest, Mode, SpecError, WorkloadSpec, is_default};
+use super::{Failover, FencedBy, Manifest, Mode, SpecError, WorkloadSpec, is_default};
 use crate::id::{Epoch, MemberName};
 
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(1);
@@ -130,6 +130,14 @@ impl DataRules {
     #[must_use]
     pub fn max_loss(&self) -> Duration {
         parsed(self.max_loss.as_deref()).unwrap_or_else(|| DEFAULT_MAX_LOSS + 3 * self.interval())
+    }
+
+    /// Gives `failover` the settings without which these rules cannot hold: a follower, and a fence for a database or a pause.
+    pub fn complete(&self, failover: &mut Failover) {
+        failover.standby = failover.standby.max(1);
+        if self.driver == DataDriver::CloudNativePG || self.consistency == Consistency::Paused {
+            failover.fencing = FencedBy::Sidecar;
+        }
     }
 
     /// Whether a commit waits for a follower.

@@ -97,6 +97,8 @@ pub enum SpecError {
     Unfenced { object: String, why: &'static str },
     #[error("`data` {0}")]
     Data(String),
+    #[error("`source` {0}")]
+    Source(&'static str),
     #[error("`rollout` {0}")]
     Rollout(String),
     #[error("`manifests` must have 1 to {MAX_MANIFESTS} items, not {0}")]

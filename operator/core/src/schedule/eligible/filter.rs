@@ -61,6 +61,8 @@ type Filter = fn(&FilterInput<'_>) -> Option<Exclusion>;
 const CHAIN: &[Filter] = &[
     // Revoked: for good.
     not_revoked,
+    // It has no cluster.
+    not_a_witness,
     // Its lease has ended, so its state is unknown.
     lease_held,
     // It must first remove an earlier workload of this name.
@@ -104,6 +106,11 @@ fn not_revoked(input: &FilterInput<'_>) -> Option<Exclusion> {
         Lease::Revoked { .. } => Some(Exclusion::new("Revoked", "it was revoked")),
         Lease::Held { .. } | Lease::Lost { .. } => None,
     }
+}
+
+fn not_a_witness(input: &FilterInput<'_>) -> Option<Exclusion> {
+    let exclusion = || Exclusion::new("Witness", "it is a witness, which only votes");
+    input.member.is_witness().then(exclusion)
 }
 
 fn lease_held(input: &FilterInput<'_>) -> Option<Exclusion> {

@@ -187,6 +187,10 @@ impl<'a> Row<'a> {
 
     /// How many replicas lack of which `most` were ready once.
     fn lacking(&self, most: u32) -> u32 {
+        // The application was uninstalled in its source, so nobody wants it to start elsewhere.
+        if self.workload.spec.source.is_some() && self.report.desired == Some(0) {
+            return 0;
+        }
         let missing = self.share.saturating_sub(self.report.ready);
         // A task that has failed has used up its tries, and would not begin elsewhere.
         if self.report.phase == PlacementPhase::Failed && self.workload.failed.is_empty() {

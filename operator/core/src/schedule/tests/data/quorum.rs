@@ -62,7 +62,7 @@ impl Federation {
         };
         let mut slices = Slices::new(name("acme-1"), 1);
         let mut state = self.state.clone();
-        state.federation = Some(crate::id::FederationId([1; 16]));
+        state.federation = Some(FederationId([1; 16]));
         slices.advance(state.into(), standing.into());
         let slice = slices.of(&name("acme-1")).unwrap();
         let mut members = Vec::new();

@@ -1,7 +1,8 @@
-//! What belongs to one cluster in an object that `kubectl get -o yaml` shows, and is left out. Pure.
+//! The parts of a live object that belong to its cluster alone, and that a manifest leaves out.
 
-use hanse_core::workload::{SERVER_ANNOTATIONS, SERVER_SET, is_in_every_namespace};
 use serde_json::{Map, Value};
+
+use crate::workload::{SERVER_ANNOTATIONS, SERVER_SET, is_in_every_namespace};
 
 /// What is set by an API server or a controller for one object in one cluster, by version and kind.
 const SET: [(&str, &str, &[&str]); 6] = [
@@ -40,7 +41,8 @@ const TOOLS: [&str; 5] = [
 const TOKEN: &str = "kube-api-access-";
 
 /// Why an object is a controller's work, which each host gets from its own controllers; `None` if a user made it.
-pub(super) fn maker(object: &Value) -> Option<String> {
+#[must_use]
+pub fn maker(object: &Value) -> Option<String> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let metadata = &object["metadata"];
     let (kind, name) = (text(&object["kind"]), text(&metadata["name"]));
@@ -79,7 +81,7 @@ pub(super) fn maker(object: &Value) -> Option<String> {
 }
 
 /// The names, without their ordinals, of the claims that a `StatefulSet` makes.
-pub(super) fn claim_stems(set: &Value) -> impl Iterator<Item = String> {
+pub fn claim_stems(set: &Value) -> impl Iterator<Item = String> {
     let templates = set["spec"]["volumeClaimTemplates"]
         .as_array()
         .into_iter()
@@ -94,7 +96,8 @@ pub(super) fn claim_stems(set: &Value) -> impl Iterator<Item = String> {
 }
 
 /// Whether it is an exported claim with one of these stems.
-pub(super) fn is_claim_of(object: &Value, stems: &[String]) -> bool {
+#[must_use]
+pub fn is_claim_of(object: &Value, stems: &[String]) -> bool {
     let name = object["metadata"]["name"]
         .as_str()
         .and_then(|it| it.rsplit_once('-'));
@@ -106,7 +109,7 @@ pub(super) fn is_claim_of(object: &Value, stems: &[String]) -> bool {
 }
 
 /// Takes out the fields that belong to one cluster. Returns the names of what was there.
-pub(super) fn leave_out(object: &mut Value) -> Vec<String> {
+pub fn leave_out(object: &mut Value) -> Vec<String> {
     let mut left = Vec::new();
     let is_exported = object.pointer("/metadata/uid").is_some();
     let has_given_volume = has_given_volume(object);
@@ -149,7 +152,8 @@ fn has_given_volume(claim: &Value) -> bool {
 }
 
 /// A note for each remaining field that fits only some clusters. Either an author wrote the field, or it is left from a cleaned export.
-pub(super) fn kept(object: &Value) -> Vec<String> {
+#[must_use]
+pub fn kept(object: &Value) -> Vec<String> {
     const PORT: &str = "that port free";
     let spec = &object["spec"];
     let mut node_ports = spec["ports"]
@@ -286,7 +290,8 @@ fn take_marks(object: &mut Value, place: &str, name: &str, left: &mut Vec<String
     }
 }
 
-pub(super) fn remove_empty(fields: &mut Map<String, Value>, name: &str) {
+/// Removes the field `name` if it has no content.
+pub fn remove_empty(fields: &mut Map<String, Value>, name: &str) {
     if fields.get(name).is_some_and(is_empty) {
         fields.remove(name);
     }

@@ -1,0 +1,52 @@
+{{- if .Values.rbac.sources }}
+{{- /* The operator writes a ConfigMap for each Single whose source is this cluster. A selector is LABEL=VALUE,LABEL=VALUE. */}}
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "hanse.clusterName" . | replace ":" "-" }}-hold
+  labels:
+    {{- include "hanse.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  paramKind: {apiVersion: v1, kind: ConfigMap}
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
+  variables:
+    - name: labels
+      expression: "has(object.metadata.labels) ? object.metadata.labels : {}"
+    - name: isSelected
+      expression: >-
+        params.data.selectors.split(';').exists(selector, selector != '' && selector.split(',').all(pair,
+        pair.split('=')[0] in variables.labels && variables.labels[pair.split('=')[0]] == pair.split('=')[1]))
+    - name: mountsAClaim
+      expression: >-
+        has(object.spec.volumes) && object.spec.volumes.exists(volume,
+        has(volume.persistentVolumeClaim) && volume.persistentVolumeClaim.claimName in params.data.claims.split(','))
+  validations:
+    # A pod with the label hanse.dev/hold is the operator's test. A pod with the label hanse.dev/data copies the volumes.
+    - expression: >-
+        !('hanse.dev/hold' in variables.labels) &&
+        ('hanse.dev/data' in variables.labels || !variables.isSelected && !variables.mountsAClaim)
+      reason: Forbidden
+      message: Hanse holds this pod
+      messageExpression: >-
+        'Hanse holds this pod, because another cluster may run the workload: kubectl get fwl ' + params.data.workload
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "hanse.clusterName" . | replace ":" "-" }}-hold
+  labels:
+    {{- include "hanse.labels" . | nindent 4 }}
+spec:
+  policyName: {{ include "hanse.clusterName" . | replace ":" "-" }}-hold
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels: {hanse.dev/source: allowed}
+  paramRef:
+    parameterNotFoundAction: Allow
+    selector:
+      matchExpressions: [{key: hanse.dev/hold, operator: Exists}]
+{{- end }}

@@ -1,0 +1,26 @@
+//! The running application that a workload takes over.
+
+use std::collections::BTreeMap;
+
+use kube::KubeSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::schema::{self, DNS_LABEL};
+
+/// The objects of an application in this namespace. Without `helmRelease` and `selector`, these are all objects of the namespace.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Source {
+    /// The cluster of this owner in which the application runs. The namespace there needs the label `hanse.dev/source: allowed`.
+    #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
+    pub member: String,
+    /// Selects the objects of this Helm release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 53), regex(pattern = "^[a-z0-9][-a-z0-9.]*$"))]
+    pub helm_release: Option<String>,
+    /// Selects the objects with these labels.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::labels")]
+    pub selector: BTreeMap<String, String>,
+}

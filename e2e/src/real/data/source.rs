@@ -1,0 +1,241 @@
+//! Two clusters and a witness. A Helm release with a volume runs in bergen before it is federated, fails over to lubeck, and moves back.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use tokio::process::Command;
+
+use super::{Clients, Drill, HOME, Outcomes, Store, shop};
+use crate::{
+    Binaries,
+    condition::{SOON, await_condition, hold_condition},
+    process::Process,
+    real::{RealFleet, install, resolver::RESOLVER},
+    testbed::Testbed,
+    workspace,
+};
+
+const GUIDE: &str = include_str!("../../../../docs/federate.md");
+
+const SOURCE: &str = "bergen";
+
+/// The release of `e2e/tests/federate/wiki`.
+pub const WIKI: Store = Store {
+    name: "wiki",
+    kind: "files",
+    address: "wiki:80",
+};
+
+const VALUES: &str =
+    "--set gateway.enabled=true,gateway.replicas=1,rbac.sources=true,dns.zones={apps.example.com}";
+
+const PODS: &str = "kubectl -n shop get pods -l app=wiki -o jsonpath='{range .items[*]}{.metadata.uid} {..restartCount}{end}'";
+const PASSWORD: &str = "kubectl -n shop get secret wiki-login -o jsonpath={.data.password}";
+const TITLE: &str = "kubectl -n shop get deployment wiki -o jsonpath='{..env[0].value}'";
+
+/// A pod of a hook that would migrate the files.
+const RUN_A_HOOK: &str = r#"kubectl -n shop run hook --image=registry.example/pod:1 \
+    --overrides='{"spec": {"volumes": [{"name": "pages", "persistentVolumeClaim": {"claimName": "wiki"}}]}}'"#;
+
+/// Runs all events.
+pub async fn run() -> Result<Outcomes> {
+    let fleet = RealFleet::start("source", &[SOURCE, HOME]).await?;
+    let _servers = Box::pin(install_with_a_witness(&fleet)).await?;
+    let mut drill = Drill::new(fleet, &[WIKI], Clients::Outside);
+    drill.shell(HOME, "kubectl create namespace shop").await?;
+    let prepare = "kubectl create namespace shop; kubectl -n shop create secret generic mail --from-literal=key=outside";
+    drill.shell(SOURCE, prepare).await?;
+    drill.upgrade("first").await?;
+    drill
+        .shell(
+            SOURCE,
+            "kubectl -n shop rollout status deployment/wiki --timeout=2m",
+        )
+        .await?;
+    drill
+        .fleet
+        .machine(SOURCE)?
+        .assign_load_balancer("shop", "wiki")
+        .await?;
+    let password = drill.shell(SOURCE, PASSWORD).await?;
+
+    Box::pin(drill.federate_under_load()).await?;
+    let client = shop::start_client(&drill.fleet, WIKI).await?;
+    drill.upgrade("second").await?;
+    drill.await_output(HOME, TITLE, "second").await?;
+    drill.await_copies(SOURCE, &[HOME], "Current").await?;
+    drill.await_clients(&[shop::CUSTOMER]).await?;
+    drill.judge("upgrade", &[shop::CUSTOMER], None).await?;
+
+    drill.fleet.power_off(SOURCE).await?;
+    drill.await_copies(HOME, &[], "").await?;
+    drill
+        .judge("power_loss", &[shop::CUSTOMER], Some(SOURCE))
+        .await?;
+    ensure!(
+        drill.shell(HOME, PASSWORD).await? == password,
+        "the password has changed"
+    );
+
+    drill.fleet.power_on(SOURCE).await?;
+    Box::pin(drill.stay_held()).await?;
+    drill
+        .shell(HOME, "kubectl hanse promote shop/wiki bergen --yes")
+        .await?;
+    drill.await_copies(SOURCE, &[HOME], "Current").await?;
+    drill.judge("return", &[shop::CUSTOMER], None).await?;
+
+    let pods = drill.shell(SOURCE, PODS).await?;
+    drill
+        .shell(SOURCE, "kubectl -n shop delete fwl wiki --timeout=2m")
+        .await?;
+    let left = "kubectl -n shop get deployments,configmaps,pvc -l hanse.dev/workload -o name; kubectl -n shop get configmaps -l hanse.dev/hold -o name";
+    drill.await_output(SOURCE, left, "").await?;
+    ensure!(
+        drill.shell(SOURCE, PODS).await? == pods,
+        "the deletion has restarted the application"
+    );
+    drop(client);
+    drill.fleet.end().await?;
+    Ok(drill.outcomes)
+}
+
+/// Returns the witness and the name servers outside the clusters, which end when they are dropped.
+async fn install_with_a_witness(fleet: &RealFleet) -> Result<(Process, [Process; 2])> {
+    install::in_each_cluster(fleet, ["amber"; 3], VALUES).await?;
+    let founder = &fleet.machines[0];
+    founder
+        .shell("kubectl hanse invite --owner amber --witness > invitation.txt")
+        .await?;
+    let mut command = fleet
+        .switch
+        .namespace
+        .command(Binaries::ready().await?.operator());
+    command
+        .args([
+            "witness",
+            "--name=tie",
+            "--owner=amber",
+            "--data-dir=witness",
+            "--invitation-file=invitation.txt",
+        ])
+        .arg(format!("--peer-address={RESOLVER}:7443"))
+        .current_dir(fleet.work.path());
+    fleet.switch.ip("link set lo up").await?;
+    let log = fleet.work.path().join("witness.log");
+    let witness = Process::spawn(
+        "the witness",
+        command,
+        &log,
+        Testbed::ready().await?.reaper(),
+    )?;
+    install::await_three_voters(fleet).await?;
+    for machine in &fleet.machines {
+        machine.add_volumes(4).await?;
+        machine
+            .assign_load_balancer("hanse-system", "hanse-gateway")
+            .await?;
+    }
+    let resolver = fleet.delegate_zone().await?;
+    install::await_gateways(fleet, &format!("--wait --resolver {RESOLVER}")).await?;
+    Ok((witness, resolver))
+}
+
+impl Drill {
+    async fn upgrade(&self, title: &str) -> Result<()> {
+        let chart = workspace::root().join("e2e/tests/federate/wiki");
+        let upgrade = format!(
+            "helm upgrade --install wiki '{}' -n shop --set title={title}",
+            chart.display()
+        );
+        self.shell(SOURCE, &upgrade).await.map(drop)
+    }
+
+    async fn await_output(&self, member: &str, script: &str, expected: &str) -> Result<()> {
+        let printed = await_condition(
+            format!("`{script}` prints '{expected}' in {member}"),
+            SOON,
+            async || {
+                let output = self.shell(member, script).await?;
+                ensure!(output.trim() == expected, "{output}");
+                Ok(())
+            },
+        );
+        Ok(printed.await?)
+    }
+
+    /// The client has the load balancer's address, because the host name comes with the workload.
+    async fn federate_under_load(&self) -> Result<()> {
+        let address = format!("{}:80", self.fleet.machine(SOURCE)?.address());
+        let (pod, log) = (
+            Testbed::node_programs().await?.join("pod"),
+            self.fleet.work.path().join("load.log"),
+        );
+        let client = |job: &str| -> Command {
+            let mut command = self.fleet.switch.namespace.command(&pod);
+            command.args([job, "files", &address]);
+            command
+        };
+        await_condition("the application serves", SOON, async || {
+            crate::tool::output_of("pod list", &mut client("list"), "").await
+        })
+        .await?;
+        let load = Process::spawn(
+            "the client",
+            client("write"),
+            &log,
+            Testbed::ready().await?.reaper(),
+        )?;
+        let pods = self.shell(SOURCE, PODS).await?;
+        self.shell(SOURCE, install::block(GUIDE, "kubectl hanse federate")?)
+            .await?;
+        self.await_copies(SOURCE, &[HOME], "Current").await?;
+        drop(load);
+        let log = fs::read_to_string(log)?;
+        let failures: Vec<_> = log
+            .lines()
+            .filter(|line| !line.contains("acknowledged"))
+            .collect();
+        ensure!(failures.is_empty() && !log.is_empty(), "{failures:?}");
+        ensure!(
+            self.shell(SOURCE, PODS).await? == pods,
+            "the application was restarted"
+        );
+        self.fleet
+            .machine(HOME)?
+            .assign_load_balancer("shop", "wiki")
+            .await?;
+        let faster = r#"kubectl -n shop patch fwl wiki --type=merge -p '{"spec": {"data": {"interval": "5s"}}}'"#;
+        self.shell(SOURCE, faster).await.map(drop)
+    }
+
+    /// While lubeck is the primary, neither an upgrade nor a hook starts a pod in the source, and the upgrade reaches lubeck.
+    async fn stay_held(&self) -> Result<()> {
+        self.await_copies(HOME, &[SOURCE], "Current").await?;
+        self.upgrade("third").await?;
+        self.await_output(HOME, TITLE, "third").await?;
+        let hook = self.shell(SOURCE, RUN_A_HOOK).await;
+        ensure!(
+            hook.as_ref()
+                .is_err_and(|error| format!("{error:#}").contains("Hanse holds")),
+            "{hook:?}"
+        );
+        hold_condition(
+            "the source has no pod",
+            std::time::Duration::from_secs(5),
+            async || {
+                let pods = self.shell(SOURCE, PODS).await?;
+                ensure!(pods.is_empty(), "{pods}");
+                Ok(())
+            },
+        )
+        .await?;
+        self.await_copies(HOME, &[SOURCE], "Current").await?;
+        self.shell(
+            HOME,
+            "kubectl -n shop wait fwl wiki --for=condition=Protected --timeout=2m",
+        )
+        .await
+        .map(drop)
+    }
+}

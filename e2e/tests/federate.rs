@@ -1,0 +1,271 @@
+//! Two clusters, a witness, and a Helm release without volumes that runs before it is federated.
+
+use std::{fs, path::Path, process::Stdio};
+
+use anyhow::{Context as _, Result, ensure};
+use hanse_crds::{Lease, Quorum};
+use hanse_e2e::{
+    Binaries, Fleet, Links, MemberPlan, SOON, await_condition, free_ports,
+    workspace::{self, WorkDir},
+};
+use tokio::process::{Child, Command};
+
+const SOURCE: &str = "bergen";
+const OTHER: &str = "lubeck";
+const WITNESS: &str = "tie";
+const TITLE: &str = "{.spec.template.spec.containers[0].env[0].value}";
+
+/// The fields that show a write to the application's objects.
+const TRACES: &str = "jsonpath={range .items[*]}{.metadata.uid} {.metadata.generation} {.metadata.labels} {.metadata.managedFields[*].manager}{'\\n'}{end}";
+
+async fn start_witness(directory: &Path, [peer, admin]: [u16; 2]) -> Result<Child> {
+    let log = fs::File::options()
+        .create(true)
+        .append(true)
+        .open(directory.join("witness.log"))?;
+    let mut command = Command::new(Binaries::ready().await?.operator());
+    command
+        .args([
+            "witness",
+            "--name",
+            WITNESS,
+            "--owner=amber",
+            "--provider=attic",
+        ])
+        .args(["--data-dir=data", "--invitation-file=invitation.txt"])
+        .args(["--peer-address", "--peer-listen"].map(|flag| format!("{flag}=127.0.0.1:{peer}")))
+        .arg(format!("--admin-listen=127.0.0.1:{admin}"))
+        .current_dir(directory)
+        .stdout(Stdio::from(log.try_clone()?))
+        .stderr(log);
+    Ok(command.kill_on_drop(true).spawn()?)
+}
+
+async fn await_quorum(fleet: &Fleet, member: &str, quorum: Quorum) -> Result<()> {
+    let reached = await_condition(
+        format!("the quorum in {member} is {quorum:?}"),
+        SOON,
+        async || {
+            let status = fleet.federation(member).await?;
+            let is_led_by_a_cluster = status
+                .leader
+                .as_ref()
+                .is_some_and(|leader| leader != WITNESS);
+            ensure!(
+                status.voters.len() == 3 && status.quorum == Some(quorum) && is_led_by_a_cluster,
+                "{status:?}"
+            );
+            Ok(())
+        },
+    );
+    Ok(reached.await?)
+}
+
+async fn helm(fleet: &mut Fleet, arguments: &[&str]) -> Result<String> {
+    let chart = workspace::root().join("e2e/tests/federate/wiki");
+    let chart = chart.to_string_lossy();
+    let usual = [
+        "upgrade",
+        "--install",
+        "wiki",
+        &chart,
+        "-n",
+        "shop",
+        "--set=volume=false,replicas=2",
+    ];
+    fleet
+        .cluster(SOURCE)?
+        .helm(&[&usual, arguments].concat())
+        .await
+}
+
+async fn traces(fleet: &Fleet) -> Result<String> {
+    let get = [
+        "get",
+        "deployments,services,secrets,pods",
+        "-n",
+        "shop",
+        "--show-managed-fields",
+        "-o",
+        TRACES,
+    ];
+    fleet.kubectl(SOURCE, &get).await
+}
+
+async fn federate(fleet: &Fleet) -> Result<()> {
+    let workload = fleet
+        .hanse(
+            SOURCE,
+            &["federate", "wiki", "-n", "shop", "--helm-release=wiki"],
+        )
+        .await?;
+    fleet.apply_yaml(SOURCE, &workload).await?;
+    fleet
+        .await_value(
+            SOURCE,
+            "fwl/wiki",
+            "shop",
+            "{.status.ready} {.status.hosts}",
+            "2 bergen",
+        )
+        .await
+}
+
+async fn join_and_leave_without_a_trace(fleet: &mut Fleet) -> Result<()> {
+    for member in [SOURCE, OTHER] {
+        fleet.create_namespaces(member, &["shop"]).await?;
+    }
+    fleet
+        .kubectl(
+            SOURCE,
+            &["label", "namespace", "shop", "hanse.dev/source=allowed"],
+        )
+        .await?;
+    fleet
+        .kubectl(
+            SOURCE,
+            &[
+                "create",
+                "secret",
+                "generic",
+                "mail",
+                "-n",
+                "shop",
+                "--from-literal=key=outside",
+            ],
+        )
+        .await?;
+    helm(fleet, &[]).await?;
+    fleet
+        .await_value(
+            SOURCE,
+            "deployment/wiki",
+            "shop",
+            "{.status.availableReplicas}",
+            "2",
+        )
+        .await?;
+    let before = traces(fleet).await?;
+    federate(fleet).await?;
+    fleet
+        .kubectl(SOURCE, &["delete", "fwl/wiki", "-n", "shop"])
+        .await?;
+    assert_eq!(traces(fleet).await?, before);
+    Ok(())
+}
+
+async fn lose_the_source(fleet: &mut Fleet) -> Result<()> {
+    let password = fleet
+        .value(SOURCE, "secret/wiki-login", "shop", "{.data.password}")
+        .await?;
+    let object = fleet
+        .kubectl(SOURCE, &["get", "fwl/wiki", "-n", "shop", "-o", "yaml"])
+        .await?;
+    ensure!(
+        !object.contains(&password),
+        "the workload shows the password"
+    );
+
+    fleet.kill(SOURCE).await?;
+    let running = format!("{{.status.readyReplicas}} {TITLE}");
+    fleet
+        .await_value(OTHER, "deployment/wiki", "shop", &running, "2 second")
+        .await?;
+    fleet
+        .await_value(
+            OTHER,
+            "secret/wiki-login",
+            "shop",
+            "{.data.password}",
+            &password,
+        )
+        .await?;
+    fleet
+        .await_value(OTHER, "secret/mail", "shop", "{.data.key}", "b3V0c2lkZQ==")
+        .await?;
+    await_condition("the source is lost", SOON, async || {
+        ensure!(
+            fleet.lease(OTHER, SOURCE).await? == Some(Lease::Lost),
+            "its lease holds"
+        );
+        Ok(())
+    })
+    .await?;
+    await_quorum(fleet, OTHER, Quorum::Degraded).await?;
+    let row = fleet.row(OTHER, WITNESS).await?.status.unwrap_or_default();
+    assert!(row.witness && row.workloads == 0, "{row:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_clusters_and_a_witness_keep_a_running_release_through_the_loss_of_each() -> Result<()>
+{
+    let plans = [SOURCE, OTHER].map(|name| MemberPlan::new(name).owner("amber"));
+    let mut fleet = Fleet::start("federate", plans, Links::Direct).await?;
+    fleet.federate().await?;
+    let status = fleet.hanse(SOURCE, &["status"]).await?;
+    ensure!(status.contains("--witness"), "{status}");
+    let (directory, ports) = (WorkDir::create("witness")?, free_ports().await?);
+    let invitation = directory.path().join("invitation.txt");
+    fs::write(
+        &invitation,
+        fleet.invite(SOURCE, "amber", &["--witness"]).await?,
+    )?;
+    let mut witness = start_witness(directory.path(), ports).await?;
+    await_quorum(&fleet, OTHER, Quorum::Healthy).await?;
+    fs::remove_file(invitation)?;
+
+    join_and_leave_without_a_trace(&mut fleet).await?;
+
+    witness.kill().await?;
+    await_quorum(&fleet, OTHER, Quorum::Degraded).await?;
+    federate(&fleet).await?;
+    let witness = start_witness(directory.path(), ports).await?;
+    helm(&mut fleet, &["--set=title=second"]).await?;
+    let captured =
+        "{.spec.manifests[?(@.kind=='Deployment')].spec.template.spec.containers[0].env[0].value}";
+    fleet
+        .await_value(OTHER, "fwl/wiki", "shop", captured, "second")
+        .await?;
+    await_quorum(&fleet, OTHER, Quorum::Healthy).await?;
+    lose_the_source(&mut fleet).await?;
+
+    fleet.restart(SOURCE).await?;
+    await_quorum(&fleet, SOURCE, Quorum::Healthy).await?;
+    fleet.kill(OTHER).await?;
+    fleet
+        .await_value(
+            SOURCE,
+            "fwl/wiki",
+            "shop",
+            "{.status.ready} {.status.hosts}",
+            "2 bergen",
+        )
+        .await?;
+    fleet
+        .cluster(SOURCE)?
+        .helm(&["uninstall", "wiki", "-n", "shop"])
+        .await?;
+    fleet
+        .await_words(SOURCE, "wiki", "shop", "the source is empty")
+        .await?;
+    assert_eq!(
+        fleet
+            .value(SOURCE, "deployment/wiki", "shop", "{.kind}")
+            .await?,
+        ""
+    );
+
+    let memory = fs::read_to_string(format!(
+        "/proc/{}/status",
+        witness.id().context("the witness has ended")?
+    ))?;
+    eprintln!(
+        "the witness: {:?}",
+        memory
+            .lines()
+            .filter(|line| line.starts_with("Rss"))
+            .collect::<Vec<_>>()
+    );
+    fleet.end().await
+}

@@ -1,0 +1,3 @@
+title: first
+replicas: 1
+volume: true

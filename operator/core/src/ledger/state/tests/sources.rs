@@ -1,0 +1,114 @@
+//! Witnesses, and workloads with a source.
+
+use super::*;
+
+fn admit_witness(ledger: &mut Ledger) -> Outcome {
+    let newcomer = newcomer("tie", "acme", 9);
+    let admit = Command::AdmitWitness {
+        invitation: key(99).public(),
+        proof: key(99).sign(&admission_message(&FEDERATION, &newcomer)),
+        newcomer,
+    };
+    ledger.ask(9, &admit)
+}
+
+#[test]
+fn a_witness_enters_from_level_4_on_and_may_only_keep_its_seat() {
+    let mut ledger = Ledger::of(4);
+    accepted(ledger.invite(1, "acme", NOW_MS + 1));
+    assert!(rejection(admit_witness(&mut ledger)).contains("level 4"));
+    ledger.state.level = Level::SOURCES;
+    accepted(admit_witness(&mut ledger));
+    assert!(ledger.member("tie").is_witness());
+    let volunteer = Command::Volunteer {
+        address: "tie.example:7443".into(),
+        level: Level::NEWEST,
+    };
+    accepted(ledger.ask(9, &volunteer));
+    let recipient = Command::PublishRecipient {
+        recipient: "age1".into(),
+    };
+    for command in [recipient, revoke("four"), remove(WEB)] {
+        assert!(
+            ledger.refused(9, &command).contains("is a witness"),
+            "{command:?}"
+        );
+    }
+    assert!(rejection(ledger.invite(9, "acme", NOW_MS + 1)).contains("is a witness"));
+}
+
+fn sourced(member: &str) -> WorkloadSpec {
+    let claim = json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "files"},
+        "spec": {"resources": {"requests": {"storage": "1Gi"}}},
+    });
+    let mut spec = WorkloadSpec {
+        manifests: vec![Manifest::try_from(claim).unwrap()],
+        data: serde_json::from_value(json!({"driver": "Volumes"})).unwrap(),
+        source: serde_json::from_value(json!({"member": member})).unwrap(),
+        ..spec(Mode::Single, 1)
+    };
+    spec.failover.standby = 1;
+    spec
+}
+
+fn put(ledger: &Ledger, spec: WorkloadSpec) -> Command {
+    let key = workload(WEB);
+    let base = ledger
+        .state
+        .workloads
+        .get(&key)
+        .map_or(Generation(0), |row| row.generation);
+    Command::PutWorkload { key, base, spec }
+}
+
+fn upgraded() -> Ledger {
+    let mut ledger = Ledger::of(4);
+    ledger.state.level = Level::SOURCES;
+    for (name, ..) in MEMBERS {
+        ledger.state.member_mut(&member(name)).unwrap().level = Level::SOURCES;
+    }
+    ledger
+}
+
+#[test]
+fn the_data_of_a_source_begins_there_and_the_source_stays_until_it_is_revoked() {
+    let mut ledger = upgraded();
+    assert!(
+        ledger
+            .refused(1, &put(&ledger, sourced("two")))
+            .contains("a cluster of owner 'acme'")
+    );
+    accepted(ledger.ask(1, &put(&ledger, sourced("four"))));
+    assert_eq!(
+        ledger.state.lineage(&workload(WEB)).unwrap().source,
+        member("four")
+    );
+    let ordinary = WorkloadSpec {
+        source: None,
+        ..sourced("four")
+    };
+    for spec in [sourced("one"), ordinary.clone()] {
+        assert!(
+            ledger
+                .refused(1, &put(&ledger, spec))
+                .contains("cannot change")
+        );
+    }
+    accepted(ledger.ask(1, &revoke("four")));
+    accepted(ledger.ask(1, &put(&ledger, ordinary)));
+}
+
+#[test]
+fn a_deletion_waits_until_the_newest_data_is_in_the_source() {
+    let mut ledger = upgraded();
+    accepted(ledger.ask(1, &put(&ledger, sourced("four"))));
+    ledger.state.lineage_mut(&workload(WEB)).unwrap().source = member("one");
+    assert!(
+        ledger
+            .refused(1, &remove(WEB))
+            .contains("kubectl hanse promote web four")
+    );
+    ledger.state.lineage_mut(&workload(WEB)).unwrap().source = member("four");
+    accepted(ledger.ask(1, &remove(WEB)));
+}

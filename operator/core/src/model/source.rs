@@ -1,0 +1,12 @@
+//! The decisions about an application that another tool deploys: [`Selection`] turns its live objects into manifests, and [`Hold`]
+//! stops its pods without a change of these objects.
+
+mod hold;
+mod selection;
+#[cfg(test)]
+mod tests;
+
+pub use self::{
+    hold::{HELD, Hold},
+    selection::{Capture, KINDS, Selection},
+};

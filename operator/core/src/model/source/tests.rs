@@ -1,0 +1,77 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::workload::{Mode, PlacementRules, Source, WorkloadSpec};
+
+fn live(api_version: &str, kind: &str, name: &str, spec: &Value) -> Value {
+    let metadata = json!({
+        "name": name, "namespace": "shop", "uid": "1-2", "labels": {"hanse.dev/workload": "abc"},
+        "annotations": {"meta.helm.sh/release-name": "wiki"},
+    });
+    json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec})
+}
+
+fn deployment(replicas: u32) -> Value {
+    let pod = json!({
+        "containers": [{"envFrom": [{"secretRef": {"name": "outside"}}]}], "serviceAccountName": "default",
+        "volumes": [{"name": "pages", "persistentVolumeClaim": {"claimName": "pages"}}],
+    });
+    let spec = json!({"replicas": replicas, "selector": {"matchLabels": {"app": "wiki"}}, "template": {"spec": pod}});
+    live("apps/v1", "Deployment", "wiki", &spec)
+}
+
+#[test]
+fn a_release_has_neither_the_objects_of_other_releases_nor_hooks_nor_the_objects_of_workloads() {
+    let source: Source =
+        serde_json::from_value(json!({"member": "bergen", "helmRelease": "wiki"})).unwrap();
+    assert!(source.selects(&deployment(1)));
+    for (annotation, value) in [
+        ("meta.helm.sh/release-name", "blog"),
+        ("helm.sh/hook", "test"),
+        ("hanse.dev/workload", "a/b/c"),
+    ] {
+        let mut other = deployment(1);
+        other["metadata"]["annotations"][annotation] = json!(value);
+        assert!(!source.selects(&other), "{annotation}");
+    }
+}
+
+#[test]
+fn named_objects_come_along_and_the_fields_of_one_cluster_stay_behind() {
+    let mut selection = Selection::default();
+    selection.add(deployment(1));
+    let missing: Vec<_> = selection.missing().into_iter().map(|id| id.name).collect();
+    assert_eq!(missing, ["pages", "outside"]);
+    let claim = json!({"storageClassName": "local", "volumeName": "pv-1", "accessModes": ["ReadWriteOnce"]});
+    selection.add(live("v1", "PersistentVolumeClaim", "pages", &claim));
+    selection.add(live("v1", "Secret", "outside", &Value::Null));
+    let capture = selection.capture(true).unwrap();
+    let expected = json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "pages"}, "spec": {"accessModes": ["ReadWriteOnce"]},
+    });
+    assert_eq!((capture.manifests.len(), capture.secrets.len()), (2, 1));
+    assert_eq!(capture.manifests[0], expected);
+}
+
+#[test]
+fn several_writers_of_a_claim_are_refused() {
+    let mut selection = Selection::default();
+    selection.add(deployment(2));
+    assert!(selection.capture(true).unwrap_err().contains("one writer"));
+}
+
+#[test]
+fn a_hold_covers_the_application_and_each_pod_on_its_claims_except_the_mover() {
+    let spec =
+        WorkloadSpec::unchecked(vec![deployment(1)], PlacementRules::new(Mode::Single)).unwrap();
+    let hold = Hold::of(&spec);
+    let on_claim = json!({"volumes": [{"persistentVolumeClaim": {"claimName": "pages"}}]});
+    let covered = [
+        json!({"metadata": {"labels": {"app": "wiki", "version": "2"}}}),
+        json!({"metadata": {"labels": {"job-name": "migrate"}}, "spec": on_claim}),
+        json!({"metadata": {"labels": {"hanse.dev/data": "abc"}}, "spec": on_claim}),
+        json!({"metadata": {"labels": {"app": "blog"}}}),
+    ]
+    .map(|pod| hold.covers(&pod));
+    assert_eq!(covered, [true, true, false, false]);
+}

@@ -1,0 +1,126 @@
+//! Reads the objects of a source from the API server.
+
+use hanse_core::{
+    source::{KINDS, Selection},
+    workload::{SOURCE_LABEL, Source},
+};
+use k8s_openapi::api::core::v1::Secret;
+use kube::{
+    Api, Client,
+    api::{ApiResource, DynamicObject, ListParams},
+    core::GroupVersionKind,
+};
+use serde_json::{Value, json};
+
+use crate::cluster::{CallError, allows_sources, bounded, optional};
+
+/// The most objects of one kind that a label selector may match.
+const MAX_LISTED: u32 = 500;
+
+/// The reason why a source is not captured.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Obstacle {
+    pub(super) cause: String,
+    pub(super) is_empty: bool,
+}
+
+impl Obstacle {
+    pub(super) fn new(cause: &str) -> Self {
+        Self {
+            cause: cause.to_owned(),
+            is_empty: false,
+        }
+    }
+}
+
+impl From<CallError> for Obstacle {
+    fn from(error: CallError) -> Self {
+        Self::new(&error.to_string())
+    }
+}
+
+pub(super) async fn read_selection(
+    client: &Client,
+    namespace: &str,
+    source: &Source,
+) -> Result<Selection, Obstacle> {
+    if !allows_sources(client, namespace).await? {
+        return Err(Obstacle::new(&format!(
+            "its administrator has not consented: kubectl label namespace {namespace} {SOURCE_LABEL}=allowed"
+        )));
+    }
+    if let Some(release) = &source.helm_release
+        && is_pending(client, namespace, release).await?
+    {
+        return Err(Obstacle::new("Helm has not finished its last operation"));
+    }
+    let mut selection = Selection::default();
+    for (group, version, kind) in KINDS {
+        let (api, resource) = api_of(client, namespace, (group, version, kind));
+        let mut which = ListParams::default()
+            .labels(&source.label_selector())
+            .limit(MAX_LISTED);
+        if kind == "Secret" {
+            which = which.fields("type!=helm.sh/release.v1");
+        }
+        let Some(listed) = optional(api.list(&which)).await? else {
+            continue;
+        };
+        if listed
+            .metadata
+            .continue_
+            .is_some_and(|token| !token.is_empty())
+        {
+            return Err(Obstacle::new(&format!(
+                "more than {MAX_LISTED} objects of kind {kind} match: add a `source.selector`"
+            )));
+        }
+        let objects = listed.items.iter().map(|object| typed(&resource, object));
+        objects
+            .filter(|object| source.selects(object))
+            .for_each(|object| selection.add(object));
+    }
+    if !selection.runs() {
+        return Err(Obstacle {
+            cause: "it has no Deployment, StatefulSet or DaemonSet".to_owned(),
+            is_empty: true,
+        });
+    }
+    for id in selection.missing() {
+        let (api, resource) = api_of(client, namespace, ("", "v1", &id.group_kind.kind));
+        // A pod may name an optional object that does not exist.
+        if let Some(object) = optional(api.get(&id.name)).await? {
+            selection.add(typed(&resource, &object));
+        }
+    }
+    Ok(selection)
+}
+
+async fn is_pending(client: &Client, namespace: &str, release: &str) -> Result<bool, CallError> {
+    let labels = format!(
+        "owner=helm,name={release},status in (pending-install,pending-upgrade,pending-rollback,uninstalling)"
+    );
+    let api = Api::<Secret>::namespaced(client.clone(), namespace);
+    let records = bounded(api.list_metadata(&ListParams::default().labels(&labels))).await?;
+    Ok(!records.items.is_empty())
+}
+
+fn api_of(
+    client: &Client,
+    namespace: &str,
+    (group, version, kind): (&str, &str, &str),
+) -> (Api<DynamicObject>, ApiResource) {
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
+    (
+        Api::namespaced_with(client.clone(), namespace, &resource),
+        resource,
+    )
+}
+
+/// The items of a list have no kind.
+fn typed(resource: &ApiResource, object: &DynamicObject) -> Value {
+    let mut object = json!(object);
+    object["apiVersion"] = json!(resource.api_version);
+    object["kind"] = json!(resource.kind);
+    object
+}

@@ -1,0 +1,304 @@
+//! The round of a workload in its source, where another tool deploys the objects of its manifests.
+//!
+//! Hanse only labels these objects, so that the watches and the gateway see them. It applies the objects of the data driver, and holds
+//! the pods of a `Single` while another member may run the workload.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use hanse_core::{
+    data::{DATA_LABEL, Role},
+    id::WorkloadKey,
+    source::Hold,
+    state::{Keep, Removal},
+    workload::SOURCE_LABEL,
+};
+use hanse_crds::names;
+use kube::{ResourceExt as _, api::ListParams};
+use serde_json::{Value, json};
+
+use super::{
+    build::Built,
+    ledger::{LOOK_AGAIN, Ledger},
+    objects::{
+        Objects,
+        applier::Bindings,
+        hold::Holder,
+        id::ObjectId,
+        inventory::Observed,
+        live::{Live, typed},
+        marks::{self, LABELS},
+        owned::light,
+    },
+    state::Workloads,
+    status::findings::Findings,
+};
+use crate::cluster::{CallError, Cluster, allows_sources};
+
+/// The kinds without a health or an address.
+const PASSIVE_KINDS: [&str; 4] = [
+    "ConfigMap",
+    "PersistentVolumeClaim",
+    "Secret",
+    "ServiceAccount",
+];
+
+/// No watch shows a deleted hold, or an object that an upgrade has made again without the labels.
+const CHECK_EVERY: Duration = Duration::from_secs(10);
+
+pub(super) struct Sources<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) ledger: Ledger<'a>,
+    pub(super) objects: &'a Objects,
+    pub(super) live: &'a Live,
+    pub(super) workloads: &'a Workloads,
+}
+
+/// The state of a source before the round's objects are applied.
+pub(super) struct Prepared {
+    observed: Observed,
+    /// The cause of a wait, or the error.
+    pending: Result<Option<String>, CallError>,
+}
+
+impl Sources<'_> {
+    /// Takes the objects of the source out of `built`. `None` in any other member.
+    pub(super) async fn prepare(&self, built: &mut Built<'_>) -> Option<Prepared> {
+        let verified = &built.verified;
+        let (key, spec) = (verified.key(), verified.spec());
+        if !spec.has_source_in(&self.cluster.member) || verified.is_guest() {
+            return None;
+        }
+        let namespace = verified.consent().namespace.clone();
+        let ids: Vec<_> = spec
+            .manifests
+            .iter()
+            .map(|manifest| (ObjectId::of(manifest, &namespace), manifest))
+            .collect();
+        built
+            .objects
+            .retain(|object| ids.iter().all(|(id, _)| *id != object.id));
+        built.absent.clear();
+        let active = ids
+            .into_iter()
+            .filter(|(id, _)| !PASSIVE_KINDS.contains(&id.kind.as_str()));
+        let versioned = active.map(|(id, manifest)| {
+            (
+                id,
+                manifest
+                    .api_version
+                    .rsplit('/')
+                    .next()
+                    .unwrap_or_default()
+                    .to_owned(),
+            )
+        });
+        let observed = Observed {
+            objects: versioned.collect(),
+            runs: !verified.placement().prepared,
+            hold: verified.is_single().then(|| Hold::of(spec)),
+            namespace,
+        };
+        let serves = verified.placement().role.is_some_and(Role::serves);
+        built.verified.set_observed(observed.clone());
+        let pending = self.observe(key, &observed, built).await;
+        // A follower's mover would overwrite the files of running pods, and copies need a hold that works.
+        if !matches!(pending, Ok(None)) && (observed.runs || !serves) {
+            built
+                .done
+                .extend(built.objects.drain(..).map(|object| object.id));
+        }
+        Some(Prepared { observed, pending })
+    }
+
+    async fn observe(
+        &self,
+        key: &WorkloadKey,
+        observed: &Observed,
+        built: &mut Built<'_>,
+    ) -> Result<Option<String>, CallError> {
+        let namespace = &observed.namespace;
+        if !allows_sources(&self.cluster.client, namespace).await? {
+            return Ok(Some(format!(
+                "the label `{SOURCE_LABEL}=allowed` on namespace '{namespace}'"
+            )));
+        }
+        self.live.sources.lock().insert(key.clone());
+        for (id, version) in observed
+            .objects
+            .iter()
+            .filter(|(id, _)| !self.live.is_of(id, key))
+        {
+            self.label(key, id, version).await?;
+        }
+        let Some(holder) = self.holder(key, observed) else {
+            return Ok(None);
+        };
+        bind(&self.objects.bindings, self.cluster, namespace).await?;
+        self.place_mover(&holder, built).await?;
+        if observed.runs {
+            holder.test().await
+        } else {
+            holder.close().await
+        }
+    }
+
+    async fn label(
+        &self,
+        key: &WorkloadKey,
+        id: &ObjectId,
+        version: &str,
+    ) -> Result<(), CallError> {
+        let Some(found) = self.objects.get(id, version).await? else {
+            return Ok(());
+        };
+        match found.labels().get(names::WORKLOAD_LABEL) {
+            None => {
+                let labels = json!({"metadata": {"labels": marks::labels(key)}});
+                self.objects.merge(id, version, &labels).await?;
+            }
+            Some(label) if *label == key.id() => {}
+            Some(_) => {
+                let message = format!("{id} belongs to another workload");
+                return Err(CallError::Refused { code: 409, message });
+            }
+        }
+        self.live
+            .put(id, key, &light(typed(&id.group_kind(), version, &found)));
+        Ok(())
+    }
+
+    /// Moves the mover to the node of the application's pod, to which a `ReadWriteOnce` volume has to be attached.
+    async fn place_mover(
+        &self,
+        holder: &Holder<'_>,
+        built: &mut Built<'_>,
+    ) -> Result<(), CallError> {
+        let is_mover =
+            |object: &Value| !object["spec"]["selector"]["matchLabels"][DATA_LABEL].is_null();
+        let serves = built.verified.placement().role.is_some_and(Role::serves);
+        let Some(mover) = built
+            .objects
+            .iter_mut()
+            .find(|built| serves && is_mover(&built.object))
+        else {
+            return Ok(());
+        };
+        let running = self.live.get(&mover.id).unwrap_or_default();
+        let before = &running["spec"]["template"]["spec"]["affinity"]["nodeAffinity"];
+        let movers = ListParams::default().labels(&format!("{DATA_LABEL}={}", holder.key.id()));
+        let movers = self.objects.pods(holder.namespace, &movers).await?;
+        let mut pods = holder.pods().await?;
+        pods.retain(|pod| {
+            pod["metadata"]["deletionTimestamp"].is_null() && holder.hold.is_mounted_by(pod)
+        });
+        let node = pods.iter().find_map(|pod| pod["spec"]["nodeName"].as_str());
+        let wanted = match node.filter(|node| {
+            movers
+                .iter()
+                .all(|mover| mover["spec"]["nodeName"] != *node)
+        }) {
+            Some(node) => {
+                let term = json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]});
+                json!({"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}})
+            }
+            None if before.is_null() => return Ok(()),
+            None => before.clone(),
+        };
+        if wanted != *before {
+            self.workloads.with(holder.key, |state| {
+                state.record.as_mut()?.objects.remove(&mover.id)
+            });
+        }
+        mover.object["spec"]["template"]["spec"]["affinity"]["nodeAffinity"] = wanted;
+        Ok(())
+    }
+
+    /// Opens the hold once the mover has finished its last restore, and adds the source's wait to `findings`. Returns the time until
+    /// the next round.
+    pub(super) async fn finish(
+        &self,
+        key: &WorkloadKey,
+        prepared: Prepared,
+        findings: &mut Findings,
+    ) -> Duration {
+        let Prepared {
+            observed,
+            mut pending,
+        } = prepared;
+        let may_run = observed.runs && findings.is_empty() && self.ledger.holds_lease();
+        if let Some(holder) = self
+            .holder(key, &observed)
+            .filter(|_| may_run && matches!(pending, Ok(None)))
+        {
+            pending = holder.open().await;
+        }
+        match pending {
+            Ok(None) => return CHECK_EVERY,
+            Ok(cause) => findings.waiting = cause,
+            Err(error) => findings.refuse("source".to_owned(), &error),
+        }
+        2 * LOOK_AGAIN
+    }
+
+    /// Holds the pods of a `Single` that another member may start. Returns the cause of a wait.
+    pub(super) async fn stop(
+        &self,
+        key: &WorkloadKey,
+        observed: &Observed,
+    ) -> Result<Option<String>, CallError> {
+        match self.holder(key, observed) {
+            Some(holder) => holder.close().await,
+            None => Ok(None),
+        }
+    }
+
+    /// Leaves the application to its tool, after the removal of the mover. Only a deletion opens the hold, because the ledger accepts a
+    /// deletion only while the source has the newest data.
+    pub(super) async fn leave(
+        &self,
+        key: &WorkloadKey,
+        observed: &Observed,
+        removal: Removal,
+    ) -> Result<Option<String>, CallError> {
+        if let Some(holder) = self.holder(key, observed) {
+            let pending = match (removal.deleted, removal.keep) {
+                (false, _) => holder.close().await?,
+                (true, Keep::Everything) => None,
+                (true, Keep::Nothing | Keep::Volumes) => holder.open().await?,
+            };
+            if pending.is_some() {
+                return Ok(pending);
+            }
+            holder.remove_if_open().await?;
+        }
+        let unlabel = json!({"metadata": {"labels": BTreeMap::from(LABELS.map(|label| (label, Value::Null)))}});
+        for (id, version) in &observed.objects {
+            let found = self.objects.get(id, version).await?;
+            if found
+                .is_some_and(|found| found.labels().get(names::WORKLOAD_LABEL) == Some(&key.id()))
+            {
+                self.objects.merge(id, version, &unlabel).await?;
+            }
+        }
+        self.live.sources.lock().remove(key);
+        Ok(None)
+    }
+
+    fn holder<'a>(&'a self, key: &'a WorkloadKey, observed: &'a Observed) -> Option<Holder<'a>> {
+        Some(Holder {
+            cluster: self.cluster,
+            objects: self.objects,
+            key,
+            namespace: &observed.namespace,
+            hold: observed.hold.as_ref()?,
+        })
+    }
+}
+
+/// The applier gets its rights with its first object, and the hold comes before that object.
+async fn bind(bindings: &Bindings, cluster: &Cluster, namespace: &str) -> Result<(), CallError> {
+    if let Some(role) = &cluster.isolation.workload_role {
+        bindings.ensure(&cluster.client, namespace, role).await?;
+    }
+    Ok(())
+}
