@@ -1,11 +1,14 @@
 {{- if .Values.rbac.sources }}
 {{- /* The operator writes a ConfigMap for each Single whose source is this cluster. A selector is LABEL=VALUE,LABEL=VALUE. */}}
+{{- /* Both objects outlive the release, or an uninstall would start each held application on old data. */}}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: {{ include "hanse.clusterName" . | replace ":" "-" }}-hold
   labels:
     {{- include "hanse.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/resource-policy: keep
 spec:
   failurePolicy: Fail
   paramKind: {apiVersion: v1, kind: ConfigMap}
@@ -39,6 +42,8 @@ metadata:
   name: {{ include "hanse.clusterName" . | replace ":" "-" }}-hold
   labels:
     {{- include "hanse.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/resource-policy: keep
 spec:
   policyName: {{ include "hanse.clusterName" . | replace ":" "-" }}-hold
   validationActions: [Deny]

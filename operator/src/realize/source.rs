@@ -138,7 +138,7 @@ impl Sources<'_> {
         if observed.runs {
             holder.test().await
         } else {
-            holder.close().await
+            holder.close(true).await
         }
     }
 
@@ -213,7 +213,7 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Opens the hold once the mover has finished its last restore, and adds the source's wait to `findings`. Returns the time until
+    /// Opens the hold of a source that is to run, and adds the source's wait to `findings`. Returns the time until
     /// the next round.
     pub(super) async fn finish(
         &self,
@@ -225,12 +225,12 @@ impl Sources<'_> {
             observed,
             mut pending,
         } = prepared;
-        let may_run = observed.runs && findings.is_empty() && self.ledger.holds_lease();
+        let may_run = observed.runs && self.ledger.holds_lease();
         if let Some(holder) = self
             .holder(key, &observed)
             .filter(|_| may_run && matches!(pending, Ok(None)))
         {
-            pending = holder.open().await;
+            pending = holder.open(findings.is_empty()).await;
         }
         match pending {
             Ok(None) => return CHECK_EVERY,
@@ -247,7 +247,7 @@ impl Sources<'_> {
         observed: &Observed,
     ) -> Result<Option<String>, CallError> {
         match self.holder(key, observed) {
-            Some(holder) => holder.close().await,
+            Some(holder) => holder.close(false).await,
             None => Ok(None),
         }
     }
@@ -262,9 +262,9 @@ impl Sources<'_> {
     ) -> Result<Option<String>, CallError> {
         if let Some(holder) = self.holder(key, observed) {
             let pending = match (removal.deleted, removal.keep) {
-                (false, _) => holder.close().await?,
+                (false, _) => holder.close(true).await?,
                 (true, Keep::Everything) => None,
-                (true, Keep::Nothing | Keep::Volumes) => holder.open().await?,
+                (true, Keep::Nothing | Keep::Volumes) => holder.open(true).await?,
             };
             if pending.is_some() {
                 return Ok(pending);

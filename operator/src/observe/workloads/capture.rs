@@ -25,6 +25,16 @@ use crate::cluster::{
 
 const PERIOD: Duration = Duration::from_secs(10);
 
+/// Annotation on a workload with `data`: the UIDs of the captured Secrets.
+const SECRETS_ANNOTATION: &str = "hanse.dev/source-secrets";
+
+fn recorded_secrets(object: &FederatedWorkload) -> BTreeMap<String, String> {
+    let recorded = object.annotations().get(SECRETS_ANNOTATION);
+    recorded
+        .and_then(|text| serde_json::from_str(text).ok())
+        .unwrap_or_default()
+}
+
 /// The result of the last look at one source.
 struct Look {
     found: Result<Capture, Obstacle>,
@@ -128,9 +138,16 @@ impl Observer<'_> {
             return Err(Obstacle::new(&format!("it is not ready: {unready}")));
         }
         let is_single = object.spec.placement.mode == PlacementMode::Single;
-        selection
+        let capture = selection
             .capture(is_single)
-            .map_err(|cause| Obstacle::new(&cause))
+            .map_err(|cause| Obstacle::new(&cause))?;
+        if let Some(name) = capture.recreated_secret(&recorded_secrets(object)) {
+            return Err(Obstacle::new(&format!(
+                "Secret '{name}' was created anew, and the copied data may need its former values, which the other hosts still have: \
+                 compare the values, then remove the workload's annotation `{SECRETS_ANNOTATION}`"
+            )));
+        }
+        Ok(capture)
     }
 
     async fn write_capture(
@@ -142,12 +159,19 @@ impl Observer<'_> {
         let references: Vec<_> = secrets
             .map(|secret| json!({"kind": secret["kind"], "name": secret["metadata"]["name"]}))
             .collect();
+        let uids = object
+            .spec
+            .data
+            .as_ref()
+            .map(|_| json!(capture.secret_uids).to_string());
         if object.spec.manifests == capture.manifests
+            && object.annotations().get(SECRETS_ANNOTATION) == uids.as_ref()
             && json!(object.spec.references) == json!(references)
         {
             return Ok(());
         }
-        let patch = json!({"metadata": {"uid": object.uid()}, "spec": {"manifests": capture.manifests, "references": references}});
+        let metadata = json!({"uid": object.uid(), "annotations": {SECRETS_ANNOTATION: uids}});
+        let patch = json!({"metadata": metadata, "spec": {"manifests": capture.manifests, "references": references}});
         let api = Api::<FederatedWorkload>::namespaced(
             self.cluster.client.clone(),
             &object.namespace().unwrap_or_default(),

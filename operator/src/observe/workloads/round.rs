@@ -39,6 +39,9 @@ mod copy;
 /// How long a companion waits for its main workload before its status shows a problem. `kubectl` applies the main workload last.
 const MAIN_FOLLOWS_WITHIN: Duration = Duration::from_secs(10);
 
+const RETURNING_TO_SOURCE: &str = "its data has moved back to the source and may be half restored: the deletion waits until it is Ready, or \
+                                   until `kubectl hanse promote WORKLOAD SOURCE` accepts the volumes as they are";
+
 /// Why a round could not execute its decision.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RoundError {
@@ -435,6 +438,14 @@ impl Round<'_> {
             == Some("Orphan");
         if let Some(rest) = self.rest(None) {
             return Ok(rest);
+        }
+        if !orphan
+            && self
+                .owned
+                .is_some_and(OwnedWorkload::is_returning_to_source)
+        {
+            self.complain("Rejected", RETURNING_TO_SOURCE.to_owned());
+            return Ok(Step::Finished(Next::After(PROPOSE_AGAIN)));
         }
         let command = Command::RemoveWorkload { key, seen, orphan };
         match self.uplink.propose(command).await? {

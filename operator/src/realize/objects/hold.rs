@@ -14,7 +14,10 @@ use crate::cluster::{CallError, Cluster, applying, bounded};
 /// A change of this annotation ends the backoff of a controller whose pods were denied.
 const RELEASED_ANNOTATION: &str = "hanse.dev/released";
 
-const NO_POLICY: &str = "the admission policy that holds its pods; if that lasts, set the chart value `rbac.sources: true`";
+const NO_POLICY: &str = "the admission policy that holds its pods; if that lasts, check the chart value `rbac.sources` and the namespace's label `hanse.dev/source`";
+
+/// The key in the `ConfigMap` of a hold during which this member was a standby.
+const FOLLOWED: &str = "followed";
 
 /// The hold of one workload. Each method that returns `Some` names the cause of a wait.
 pub(crate) struct Holder<'a> {
@@ -26,10 +29,26 @@ pub(crate) struct Holder<'a> {
 }
 
 impl Holder<'_> {
-    /// Denies new pods, and deletes the running pods.
-    pub(crate) async fn close(&self) -> Result<Option<String>, CallError> {
-        self.put(&self.hold.closed(self.key)).await?;
+    /// Denies new pods, and deletes the running pods. With `follows`, the mover may change the volumes while the hold is closed.
+    pub(crate) async fn close(&self, follows: bool) -> Result<Option<String>, CallError> {
+        let mut closed = self.hold.closed(self.key);
+        if follows
+            || self
+                .config_map()
+                .await?
+                .is_some_and(|found| found[FOLLOWED] == "true")
+        {
+            closed["data"][FOLLOWED] = json!("true");
+        }
+        self.put(&closed).await?;
         let is_denied = self.denies(&self.hold.application_pod(self.key)).await;
+        // Without the policy or the namespace's label, a deleted pod would only be created again.
+        if !is_denied
+            .as_ref()
+            .map_or_else(CallError::is_transient, |is_denied| *is_denied)
+        {
+            return Ok(Some(NO_POLICY.to_owned()));
+        }
         let pods = self.pods().await?;
         for pod in pods
             .iter()
@@ -57,10 +76,13 @@ impl Holder<'_> {
         }
     }
 
-    /// Admits the application's pods, and has their controllers try again at once.
-    pub(crate) async fn open(&self) -> Result<Option<String>, CallError> {
+    /// Admits the application's pods, and has their controllers try again at once. Volumes that have followed wait for the mover's last
+    /// restore.
+    pub(crate) async fn open(&self, is_restored: bool) -> Result<Option<String>, CallError> {
         let found = self.config_map().await?;
-        if found.is_none_or(|found| found["wasClosed"] != "true") {
+        if found.is_none_or(|found| {
+            found["wasClosed"] != "true" || found[FOLLOWED] == "true" && !is_restored
+        }) {
             return Ok(None);
         }
         self.put(&Hold::open(self.key, true)).await?;

@@ -56,6 +56,16 @@ impl OwnedWorkload {
         self.hosts.get(&self.lineage.as_ref()?.source)?.copy()
     }
 
+    /// Whether the primary has moved back to the member of `spec.source` and is not ready, so that its volumes may be half restored.
+    #[must_use]
+    pub fn is_returning_to_source(&self) -> bool {
+        let Some((source, lineage)) = self.spec.source.as_ref().zip(self.lineage.as_ref()) else {
+            return false;
+        };
+        let has_moved_back = source.member == lineage.source && lineage.consents.adopt.is_none();
+        has_moved_back && !self.has_sound_primary()
+    }
+
     /// Whether a standby has writes that the primary lacks, by the ledger or by its own report.
     #[must_use]
     pub fn has_diverged(&self, name: &MemberName) -> bool {

@@ -26,6 +26,9 @@ pub struct FormerSource {
     member: MemberName,
     /// Whether it never had a follower, so that it may have had no data either.
     may_be_empty: bool,
+    /// The member of `spec.source`, if the primary was in another member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) held: Option<MemberName>,
 }
 
 fn invalid<T>(reason: String) -> Result<T, Rejection> {
@@ -320,7 +323,9 @@ impl State {
         if self.level < Level::SAFE_DATA {
             return;
         }
+        let origin = row.spec.source.as_ref().map(|source| &source.member);
         let former = FormerSource {
+            held: origin.filter(|member| **member != lineage.source).cloned(),
             deleted: Epoch(index),
             member: lineage.source.clone(),
             may_be_empty: lineage.consents.adopt.is_some()

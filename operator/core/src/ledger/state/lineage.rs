@@ -210,6 +210,10 @@ impl State {
 
     /// Follows an edit that adds or removes `spec.data`, or asks for a resync. A workload that is created again starts where it left its data.
     pub(super) fn edit_lineage(&mut self, index: u64, key: &WorkloadKey) {
+        let held = self
+            .former_sources
+            .get(key)
+            .and_then(|former| former.held.clone());
         let former = self.take_former_lineage(index, key);
         let Some(Workload { spec, lineage, .. }) = self.workloads.get(key) else {
             return;
@@ -219,8 +223,10 @@ impl State {
             (Some(_), None) => {
                 let primary = self.placements.of(key).next();
                 let mut lineage = primary.map(|(host, row)| Lineage::new(host.clone(), row.epoch));
-                // The data of a source exists before the first placement.
-                if let Some(source) = &spec.source {
+                // The data of a source exists before the first placement, unless an orphaned primary has newer data.
+                if let Some(source) = &spec.source
+                    && (former.is_none() || held.as_ref() != Some(&source.member))
+                {
                     lineage = Some(Lineage::new(source.member.clone(), Epoch(index)));
                 }
                 if let Some(lineage) = &mut lineage {

@@ -1,6 +1,6 @@
 //! Chooses among the live objects of a namespace, and makes manifests of the chosen objects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -50,6 +50,20 @@ pub struct Capture {
     pub manifests: Vec<Value>,
     /// The Secrets. The workload's object only names them, because more people may read a workload than a Secret.
     pub secrets: Vec<Value>,
+    /// The UID of each Secret, by its name.
+    pub secret_uids: BTreeMap<String, String>,
+}
+
+impl Capture {
+    /// The first Secret that was deleted and created again since the capture with the `earlier` UIDs. A chart that is installed again
+    /// generates new passwords, which do not open the copied data.
+    #[must_use]
+    pub fn recreated_secret(&self, earlier: &BTreeMap<String, String>) -> Option<&str> {
+        let mut secrets = self.secret_uids.iter();
+        let (name, _) =
+            secrets.find(|(name, uid)| earlier.get(*name).is_some_and(|known| known != *uid))?;
+        Some(name)
+    }
 }
 
 impl Source {
@@ -177,7 +191,21 @@ impl Selection {
             }
             .push(manifest);
         }
-        Ok(Capture { manifests, secrets })
+        let live_secrets = self
+            .objects
+            .iter()
+            .filter(|object| object["kind"] == "Secret");
+        let secret_uids = live_secrets.filter_map(|secret| {
+            Some((
+                id_of(secret).name,
+                secret["metadata"]["uid"].as_str()?.to_owned(),
+            ))
+        });
+        Ok(Capture {
+            manifests,
+            secrets,
+            secret_uids: secret_uids.collect(),
+        })
     }
 
     fn is_autoscaled(&self, object: &Value) -> bool {

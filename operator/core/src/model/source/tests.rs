@@ -75,3 +75,21 @@ fn a_hold_covers_the_application_and_each_pod_on_its_claims_except_the_mover() {
     .map(|pod| hold.covers(&pod));
     assert_eq!(covered, [true, true, false, false]);
 }
+
+#[test]
+fn a_secret_with_another_uid_is_recreated_and_a_new_secret_is_not() {
+    let mut selection = Selection::default();
+    selection.add(live("v1", "Secret", "login", &Value::Null));
+    let capture = selection.capture(true).unwrap();
+    let recreated = |name: &str, uid: &str| {
+        capture.recreated_secret(&[(name.to_owned(), uid.to_owned())].into())
+    };
+    assert_eq!(
+        [
+            recreated("login", "3-4"),
+            recreated("login", "1-2"),
+            recreated("mail", "3-4")
+        ],
+        [Some("login"), None, None]
+    );
+}

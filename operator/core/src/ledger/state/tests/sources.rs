@@ -112,3 +112,21 @@ fn a_deletion_waits_until_the_newest_data_is_in_the_source() {
     ledger.state.lineage_mut(&workload(WEB)).unwrap().source = member("four");
     accepted(ledger.ask(1, &remove(WEB)));
 }
+
+#[test]
+fn a_workload_that_is_created_again_starts_in_its_orphaned_primary() {
+    let mut ledger = upgraded();
+    accepted(ledger.ask(1, &put(&ledger, sourced("four"))));
+    ledger.state.lineage_mut(&workload(WEB)).unwrap().source = member("one");
+    let orphan = Command::RemoveWorkload {
+        key: workload(WEB),
+        seen: Generation(0),
+        orphan: true,
+    };
+    accepted(ledger.ask(1, &orphan));
+    accepted(ledger.ask(1, &put(&ledger, sourced("four"))));
+    assert_eq!(
+        ledger.state.lineage(&workload(WEB)).unwrap().source,
+        member("one")
+    );
+}
