@@ -1,7 +1,8 @@
 //! `kubectl hanse wrap`: plain objects become a `FederatedWorkload`, or a bundle of them.
 //!
 //! The output of kustomize, `helm template` and `kubectl get -o yaml` is meant for one cluster. [`hanse_core::exported`] leaves out the parts that
-//! belong to that cluster, [`hooks`] translates Helm's hooks, and [`bundle`] splits a large chart. Each change is noted on standard error.
+//! belong to that cluster, [`hooks`] translates Helm's hooks, [`bundle`] splits a large chart, and [`stateful`] finds the tier with
+//! volumes. Each change is noted on standard error.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,20 +15,22 @@ use hanse_core::{
     exported::{claim_stems, is_claim_of, kept, leave_out, maker, remove_empty},
     id::{ObjectName, OwnerName},
     jurisdiction::MAX_DOMICILE,
-    workload::{Departure, ENDPOINTS_ANNOTATION, MAX_OWNERS, Manifest, Mode},
+    workload::{Departure, ENDPOINTS_ANNOTATION, MAX_OWNERS, Manifest, Mode, STOP_ANNOTATION},
 };
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use self::bundle::Chart;
+use self::{bundle::Chart, stateful::Tiers};
 use crate::{
     failure::Failure,
+    federate::entrance,
     input::{Input, Located},
     output::Streams,
 };
 
 mod bundle;
 mod hooks;
+mod stateful;
 #[cfg(test)]
 mod tests;
 
@@ -49,12 +52,16 @@ const CLUSTER_SCOPED: [&str; 11] = [
     "ValidatingWebhookConfiguration",
 ];
 
+/// Custom kinds that run nothing, so that a `Single` need not stop them.
+const MONITORS: [&str; 3] = ["PodMonitor", "PrometheusRule", "ServiceMonitor"];
+
 /// Generate a `FederatedWorkload` from plain manifests.
 ///
 /// Reads the output of kustomize, `helm template` or `kubectl get -o yaml`, and prints a workload for `kubectl apply`. Omissions and
 /// rewrites are reported on standard error. No cluster is contacted. A chart that is too large for one workload, or spans several
 /// namespaces, becomes several workloads that run and are deleted together.
 #[derive(Debug, Args)]
+#[allow(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct Wrap {
     /// The name of the workload.
     name: String,
@@ -79,6 +86,12 @@ pub(crate) struct Wrap {
     /// Later edits reach the hosts in stages, and a failed edit is rolled back. The objects must fit one workload.
     #[arg(long)]
     rollout: bool,
+    /// Copy the volumes to another member. The objects with volumes become the `Single` NAME, and the other objects NAME-stateless.
+    #[arg(long)]
+    data: bool,
+    /// A host name that follows the application. It leads to the only Ingress, or else to the only Service of type `LoadBalancer`.
+    #[arg(long, value_name = "NAME")]
+    host: Option<String>,
 }
 
 /// The modes, in the words of the workload.
@@ -201,13 +214,14 @@ fn wrapped(input: &mut Input, wrap: &Wrap, namespace: Option<&str>) -> Result<Ve
         mode: wrap.mode,
         revision: &revision,
     };
-    let mut workloads = chart.workloads(input)?;
-    if wrap.rollout {
-        let [workload] = workloads.as_mut_slice() else {
-            return Err("they need a bundle of several workloads, which cannot have a rollout: leave out --rollout, or wrap a part that \
-                        fits one workload in one namespace".to_owned());
-        };
-        workload["spec"]["rollout"] = json!({});
+    let (mut workloads, plain) = if wrap.data {
+        tiered(&chart, input, wrap)?
+    } else {
+        stateful::note_passwords(input);
+        (bundled(&chart, input, wrap)?, Vec::new())
+    };
+    if let Some(host) = &wrap.host {
+        add_host(&mut workloads, host)?;
     }
     for workload in &mut workloads {
         for (field, names) in &limits {
@@ -220,7 +234,92 @@ fn wrapped(input: &mut Input, wrap: &Wrap, namespace: Option<&str>) -> Result<Ve
     {
         input.notes.push("a workload is larger than 256 KiB, the limit of kubectl's annotation: use `kubectl apply --server-side`".to_owned());
     }
+    Ok([plain, workloads].concat())
+}
+
+/// The workloads of `chart`, with the main workload last.
+fn bundled(chart: &Chart<'_>, input: &mut Input, wrap: &Wrap) -> Result<Vec<Value>, String> {
+    if chart.mode == Mode::Single {
+        let monitors = input
+            .objects
+            .iter_mut()
+            .filter(|located| MONITORS.contains(&located.text("/kind")));
+        for monitor in monitors
+            .filter(|located| located.object["metadata"]["annotations"][STOP_ANNOTATION].is_null())
+        {
+            monitor.object["metadata"]["annotations"][STOP_ANNOTATION] = json!("None");
+        }
+    }
+    let mut workloads = chart.workloads(input)?;
+    if wrap.rollout {
+        let [workload] = workloads.as_mut_slice() else {
+            return Err("they need a bundle of several workloads, which cannot have a rollout: leave out --rollout, or wrap a part that \
+                        fits one workload in one namespace".to_owned());
+        };
+        workload["spec"]["rollout"] = json!({});
+    }
     Ok(workloads)
+}
+
+/// The workloads of a chart whose volumes are copied, and the plain objects that they refer to. The stateful tier has the chart's name, so
+/// that its claims stay in their workload when `--data` is added later.
+fn tiered(
+    chart: &Chart<'_>,
+    input: &mut Input,
+    wrap: &Wrap,
+) -> Result<(Vec<Value>, Vec<Value>), String> {
+    let tiers = Tiers::split(input)?;
+    let stateless_name = format!("{}-stateless", chart.name);
+    let stateful = Chart {
+        mode: Mode::Single,
+        ..*chart
+    };
+    let stateless = Chart {
+        name: &stateless_name,
+        ..*chart
+    };
+    let mut workloads = Vec::new();
+    for (tier, objects) in [(stateful, &tiers.stateful), (stateless, &tiers.stateless)] {
+        if objects.is_empty() {
+            continue;
+        }
+        input.objects.clone_from(objects);
+        workloads.extend(bundled(&tier, input, wrap)?);
+        let references = tiers.references_of(objects);
+        if let Some(main) = workloads.last_mut().filter(|_| !references.is_empty()) {
+            main["spec"]["references"] = json!(references);
+        }
+        if tier.name == chart.name {
+            let [workload] = workloads.as_mut_slice() else {
+                return Err(
+                    "the objects with volumes must fit one workload in one namespace".to_owned(),
+                );
+            };
+            workload["spec"]["data"] =
+                json!({"driver": "Volumes", "consistency": "Paused", "rejoin": "Automatic"});
+            bundle::check_completed(workload)?;
+        }
+    }
+    input.notes.push("each host needs a gateway, which carries the copies and the calls to the pods with volumes".to_owned());
+    Ok((workloads, tiers.plain_objects(chart.namespace)))
+}
+
+/// Adds the host name to the workload that has the entrance.
+fn add_host(workloads: &mut [Value], host: &str) -> Result<(), String> {
+    let manifests = |workload: &Value| {
+        workload["spec"]["manifests"]
+            .as_array()
+            .cloned()
+            .unwrap_or_default()
+    };
+    let target = entrance(&workloads.iter().flat_map(manifests).collect::<Vec<_>>())?;
+    for workload in workloads {
+        if entrance(&manifests(workload)).as_ref() == Ok(&target) {
+            workload["spec"]["traffic"] = json!([{"host": host, "to": target}]);
+            bundle::check_completed(workload)?;
+        }
+    }
+    Ok(())
 }
 
 /// Makes one object fit for any cluster. Returns the changes, and the rules that will apply to it.

@@ -1,3 +1,4 @@
 title: first
 replicas: 1
 volume: true
+front: false

@@ -7,6 +7,7 @@ use hanse_core::workload::{
     PlacementRules, WorkloadSpec,
 };
 use hanse_crds::names;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::input::{Input, Located};
@@ -268,4 +269,32 @@ fn check(
     let spec = WorkloadSpec::new(manifests, PlacementRules::new(mode), &namespace);
     spec.and_then(|spec| spec.check_as_author().map(|()| spec))
         .map_err(|error| error.to_string())
+}
+
+/// The checks of a workload that has got `data` or `traffic`.
+pub(super) fn check_completed(workload: &Value) -> Result<(), String> {
+    fn field<T: DeserializeOwned + Default>(workload: &Value, pointer: &str) -> Result<T, String> {
+        let value = workload.pointer(pointer).map(T::deserialize);
+        value
+            .transpose()
+            .map(Option::unwrap_or_default)
+            .map_err(|error| error.to_string())
+    }
+    let namespace = workload["metadata"]["namespace"].as_str();
+    let mode: Option<Mode> = field(workload, "/spec/placement/mode")?;
+    let mut spec = check(
+        field(workload, "/spec/manifests")?,
+        namespace,
+        mode.unwrap_or(Mode::Divided),
+    )?;
+    spec.traffic = field(workload, "/spec/traffic")?;
+    spec.data = field(workload, "/spec/data")?;
+    if let Some(data) = &spec.data {
+        data.complete(&mut spec.failover);
+    }
+    let namespace = namespace
+        .unwrap_or("default")
+        .parse()
+        .map_err(|error| format!("{error}"))?;
+    spec.check(&namespace).map_err(|error| error.to_string())
 }

@@ -17,6 +17,8 @@ fn arguments() -> Wrap {
         owners: None,
         domicile: None,
         rollout: false,
+        data: false,
+        host: None,
     }
 }
 
@@ -223,4 +225,111 @@ fn a_rollout_is_for_one_workload_and_not_for_a_bundle() {
     let other = object("ConfigMap", "name: b, namespace: other");
     let refusal = with_rollout(&[own, other].concat()).unwrap_err();
     assert!(refusal.contains("leave out --rollout"), "{refusal}");
+}
+
+const NOTES: &str = "
+{apiVersion: v1, kind: Secret, metadata: {name: db}, data: {password: czNjcjN0LXMzY3IzdA==}}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: url}, stringData: {url: 'postgres://app:s3cr3t-s3cr3t@db'}}
+---
+{apiVersion: v1, kind: ServiceAccount, metadata: {name: notes}}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: tuning}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {selector: {app: db}, ports: [{port: 5432}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {type: LoadBalancer, selector: {app: web}, ports: [{port: 80}]}}
+---
+{apiVersion: monitoring.coreos.com/v1, kind: ServiceMonitor, metadata: {name: db}}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      serviceAccountName: notes
+      containers: [{name: db, image: db, envFrom: [{secretRef: {name: db}}, {configMapRef: {name: tuning}}]}]
+  volumeClaimTemplates: [{metadata: {name: data}, spec: {resources: {requests: {storage: 1Gi}}}}]
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  replicas: 2
+  template:
+    metadata: {labels: {app: web}}
+    spec: {serviceAccountName: notes, containers: [{name: web, image: web, envFrom: [{secretRef: {name: url}}]}]}
+";
+
+/// Each printed object in one line.
+fn with_data(text: &str, host: &str) -> Result<Vec<String>, String> {
+    let mut input = Input::default();
+    input.add_bytes("in.yaml", text.as_bytes())?;
+    let wrap = Wrap {
+        data: true,
+        host: Some(host.to_owned()),
+        ..arguments()
+    };
+    let title = |object: &Value| format!("{}/{}", object["kind"], object["metadata"]["name"]);
+    let line = |object: &Value| {
+        let spec = &object["spec"];
+        let Some(manifests) = spec["manifests"].as_array() else {
+            return format!("{} immutable={}", title(object), object["immutable"]);
+        };
+        let titles: Vec<_> = manifests.iter().map(title).collect();
+        let (mode, secret, host) = (
+            &spec["placement"]["mode"],
+            &spec["references"][0]["name"],
+            &spec["traffic"][0]["host"],
+        );
+        format!(
+            "{} {mode} {} {secret} {host}: {}",
+            object["metadata"]["name"],
+            spec["data"]["driver"],
+            titles.join(" ")
+        )
+    };
+    let objects = wrapped(&mut input, &wrap, Some("shop"))?;
+    Ok(objects
+        .iter()
+        .map(|object| line(object).replace('"', ""))
+        .collect())
+}
+
+#[test]
+fn the_tier_with_volumes_is_a_single_and_its_passwords_cannot_change() {
+    assert_eq!(
+        with_data(NOTES, "notes.example.com").unwrap(),
+        [
+            "Secret/db immutable=true",
+            "Secret/url immutable=true",
+            "web Single Volumes db null: StatefulSet/db Service/db ServiceAccount/notes-data ConfigMap/tuning",
+            "web-stateless Divided null url notes.example.com: Service/web ServiceMonitor/db Deployment/web ServiceAccount/notes",
+        ]
+    );
+    let (only_database, _) = NOTES.rsplit_once("---").unwrap();
+    assert_eq!(
+        with_data(only_database, "notes.example.com").unwrap().len(),
+        3
+    );
+    assert!(
+        with_data(NOTES, "no name")
+            .unwrap_err()
+            .contains("a DNS name in `host`")
+    );
+}
+
+#[test]
+fn without_data_a_password_under_a_database_gets_a_warning() {
+    let (_, notes) = wrap(NOTES, None).unwrap();
+    let warned: Vec<_> = notes
+        .iter()
+        .filter(|note| note.contains("a pod with volumes reads it"))
+        .collect();
+    assert!(
+        matches!(warned[..], [note] if note.contains("Secret 'db'")),
+        "{notes:?}"
+    );
 }

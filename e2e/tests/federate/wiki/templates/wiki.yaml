@@ -48,3 +48,23 @@ spec:
           volumeMounts: [{name: pages, mountPath: /pages}]
       volumes: [{name: pages, persistentVolumeClaim: {claimName: wiki}}]
           {{- end }}
+{{- if .Values.front }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: front}
+spec:
+  replicas: 2
+  selector:
+    matchLabels: {app: front}
+  template:
+    metadata:
+      labels: {app: front}
+    spec:
+      terminationGracePeriodSeconds: 2
+      containers:
+        - name: front
+          image: registry.example/pod:1
+          args: [pause]
+          envFrom: [{secretRef: {name: wiki-login}}]
+{{- end }}
