@@ -103,6 +103,9 @@ pub const INVITATION_REQUESTED: &str = "requested";
 pub const INVITATION_ISSUED: &str = "issued";
 /// [`INVITATION_LABEL`]: the operator has filled in [`INVITATION_ERROR_KEY`].
 pub const INVITATION_REFUSED: &str = "refused";
+/// Key of an invitation request: `true` asks for a rescue file, whose invitation may last a year.
+pub const INVITATION_RESCUE_KEY: &str = "rescue";
+
 /// Data key of that `Secret`, written by the CLI: the owner that is invited.
 pub const INVITATION_OWNER_KEY: &str = "owner";
 /// Data key of that `Secret`, written by the CLI: how long the invitation is good for, such as `1h`.

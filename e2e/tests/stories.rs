@@ -76,6 +76,8 @@ mod recovery;
 mod refusals;
 #[path = "replaced.rs"]
 mod replaced;
+#[path = "rescue.rs"]
+mod rescue;
 #[path = "rights.rs"]
 mod rights;
 #[path = "rollouts.rs"]

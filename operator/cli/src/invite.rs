@@ -13,7 +13,7 @@ use clap::Args;
 use hanse_crds::names::{
     DEFAULT_NAMESPACE, INVITATION_ERROR_KEY, INVITATION_EXPIRES_AFTER_KEY, INVITATION_ISSUED,
     INVITATION_KEY, INVITATION_LABEL, INVITATION_OWNER_KEY, INVITATION_REFUSED,
-    INVITATION_REQUESTED, INVITATION_SECRET_TYPE,
+    INVITATION_REQUESTED, INVITATION_RESCUE_KEY, INVITATION_SECRET_TYPE,
 };
 use humantime::format_duration;
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
@@ -36,6 +36,7 @@ const SECRETS: &str = "secrets";
 /// through a temporary Secret in its namespace. The invitation can be used once. Only a member of an owner can invite further members of
 /// that owner.
 #[derive(Debug, Args)]
+#[allow(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct Invite {
     /// Name of the owner the new cluster belongs to.
     #[arg(long, value_name = "NAME", value_parser = dns_label)]
@@ -43,6 +44,9 @@ pub(crate) struct Invite {
     /// Print the command for a witness, which is a voter without a cluster.
     #[arg(long)]
     witness: bool,
+    /// Print a rescue file: an invitation for your own owner that lasts a year, and replaces this cluster's last rescue file.
+    #[arg(long, conflicts_with_all = ["witness", "expires_after"])]
+    rescue: bool,
     /// Validity period of the invitation.
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration)]
     expires_after: Duration,
@@ -91,12 +95,22 @@ fn request(
     Invite {
         owner,
         expires_after,
+        rescue,
         ..
     }: &Invite,
 ) -> Secret {
     let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
     // `1h 30m` is how it is printed; a machine reads it without the space.
     let expires_after = format_duration(*expires_after).to_string().replace(' ', "");
+    let mut data = vec![pair(INVITATION_OWNER_KEY, owner)];
+    if *rescue {
+        data.extend([
+            pair(INVITATION_RESCUE_KEY, "true"),
+            pair(INVITATION_EXPIRES_AFTER_KEY, "365d"),
+        ]);
+    } else {
+        data.push(pair(INVITATION_EXPIRES_AFTER_KEY, &expires_after));
+    }
     Secret {
         metadata: ObjectMeta {
             generate_name: Some("invitation-".into()),
@@ -104,13 +118,7 @@ fn request(
             ..ObjectMeta::default()
         },
         type_: Some(INVITATION_SECRET_TYPE.into()),
-        string_data: Some(
-            [
-                pair(INVITATION_OWNER_KEY, owner),
-                pair(INVITATION_EXPIRES_AFTER_KEY, &expires_after),
-            ]
-            .into(),
-        ),
+        string_data: Some(data.into_iter().collect()),
         ..Secret::default()
     }
 }
@@ -179,6 +187,18 @@ fn print(invitation: &str, invite: &Invite, streams: &mut Streams<'_>) -> Result
 /// processes, and a terminal may cut a line of that length when it is pasted as input.
 fn explanation(invite: &Invite) -> String {
     let (owner, good_for) = (&invite.owner, format_duration(invite.expires_after));
+    if invite.rescue {
+        return format!(
+            r"
+This rescue file lets one cluster join as owner '{owner}', within a year. Its holder can change and delete your workloads: keep
+it like a password, outside this cluster. When all your clusters are down, run this against any empty cluster:
+
+  helm install hanse CHART --namespace {DEFAULT_NAMESPACE} --create-namespace \
+    --set member.name={owner}-rescue,member.owner={owner} --set-file federation.invitation=rescue.txt
+
+"
+        );
+    }
     let command = if invite.witness {
         format!(
             r"Then run this on the witness's machine; docs/witness.md has a systemd unit:
@@ -227,6 +247,7 @@ mod tests {
             expires_after: Duration::from_mins(90),
             keep_secret: false,
             witness: false,
+            rescue: false,
             timeout: Duration::from_secs(30),
         }
     }

@@ -25,6 +25,7 @@ pub(crate) fn slice(owner: &str, member: &str, index: u64) -> Slice {
         gateway: None,
         vouched: false,
         is_witness: false,
+        rescue_until_ms: None,
         owner: owner.parse().unwrap(),
         key: PrivateKey::from_seed(&[1; 32]).public(),
         attributes: Attributes::default(),

@@ -1,7 +1,7 @@
 //! The checks of an installed member, from its objects and its operator's findings. Pure.
 
 use hanse_core::checkup::{Checkup, Probe};
-use hanse_crds::{FederationStatus, Member, MemberStatus, Quorum, names::OUTBOUND_ONLY};
+use hanse_crds::{FederationStatus, Lease, Member, MemberStatus, Quorum, names::OUTBOUND_ONLY};
 
 use super::line::Line;
 use crate::{
@@ -9,6 +9,9 @@ use crate::{
     prose::count,
     votes::{ADD_VOTERS, DOMAINS, Votes},
 };
+
+/// A rescue file that expires sooner gets a warning.
+const RENEW_RESCUE_DAYS: u64 = 60;
 
 pub(super) struct Membership {
     pub(super) federation: FederationStatus,
@@ -21,6 +24,7 @@ impl Membership {
         let mut lines = vec![self.version(), self.rights(), self.address(), self.quorum()];
         lines.extend(self.links());
         lines.extend(self.gateway());
+        lines.extend(self.rescue());
         lines.extend(DOMAINS.map(|(domain, of)| self.majority(domain, of)));
         lines
     }
@@ -85,6 +89,47 @@ impl Membership {
             );
         }
         Line::passed("rights", "the operator may run usual applications")
+    }
+
+    /// `None` if the owner has another cluster, or if the federation would end with this cluster.
+    fn rescue(&self) -> Option<Line> {
+        let owner = &self.status_of(self.own_name())?.owner;
+        let statuses = self
+            .members
+            .iter()
+            .filter_map(|member| member.status.as_ref());
+        let own_clusters = statuses.filter(|status| {
+            status.owner == *owner && !status.witness && status.lease != Some(Lease::Revoked)
+        });
+        if own_clusters.count() > 1
+            || self
+                .federation
+                .voters
+                .iter()
+                .all(|voter| voter == self.own_name())
+        {
+            return None;
+        }
+        let remedy = format!(
+            "kubectl hanse invite --owner {} --rescue > rescue.txt",
+            owner.as_deref()?
+        );
+        Some(match self.checkup.rescue_days {
+            None => Line::warning(
+                "rescue",
+                "this is its owner's only cluster, and without it nobody can manage the owner's workloads",
+                &remedy,
+            ),
+            Some(days) if days < RENEW_RESCUE_DAYS => Line::warning(
+                "rescue",
+                &format!("the rescue file expires in {days} days"),
+                &remedy,
+            ),
+            Some(days) => Line::passed(
+                "rescue",
+                &format!("the rescue file is valid for {days} days"),
+            ),
+        })
     }
 
     /// `None` in a federation without gateways.

@@ -150,6 +150,9 @@ pub struct MemberView {
     /// Whether it only votes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_witness: bool,
+    /// When its rescue file expires, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rescue_until_ms: Option<u64>,
     /// Its owner's description of it.
     pub attributes: Attributes,
     /// The version of its operator; empty until it has reported one.

@@ -14,6 +14,9 @@ pub struct Checkup {
     pub missing_workload_rights: Vec<String>,
     /// The answer of each member that votes or offers to, by its name.
     pub peers: BTreeMap<String, Probe>,
+    /// The days until this member's rescue file expires; `None` without a valid file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rescue_days: Option<u64>,
 }
 
 /// The result of asking a member at its peer address.

@@ -4,7 +4,7 @@ use hanse_core::{checkup::Checkup, inquiry::Answer, slice::Slice};
 use kube::Client;
 
 use crate::{
-    cluster::CallError,
+    cluster::{CallError, Cluster},
     observe::member::rights::may,
     peer::{Peers, reachability::survey},
 };
@@ -32,8 +32,8 @@ const WORKLOAD_RIGHTS: [(&str, &str); 7] = [
     ("create", "poddisruptionbudgets.policy"),
 ];
 
-pub(super) async fn answer(client: &Client, peers: &Peers, slice: &Slice) -> Answer {
-    match gather(client, peers, slice).await {
+pub(super) async fn answer(cluster: &Cluster, peers: &Peers, slice: &Slice) -> Answer {
+    match gather(cluster, peers, slice).await {
         Ok(checkup) => Answer::Checked { checkup },
         Err(error) => Answer::Refused {
             reason: format!("the operator cannot review its RBAC permissions: {error}"),
@@ -41,12 +41,19 @@ pub(super) async fn answer(client: &Client, peers: &Peers, slice: &Slice) -> Ans
     }
 }
 
-async fn gather(client: &Client, peers: &Peers, slice: &Slice) -> Result<Checkup, CallError> {
+async fn gather(cluster: &Cluster, peers: &Peers, slice: &Slice) -> Result<Checkup, CallError> {
+    let client = &cluster.client;
     Ok(Checkup {
         missing_rights: missing(client, &OWN_RIGHTS).await?,
         missing_workload_rights: missing(client, &WORKLOAD_RIGHTS).await?,
         peers: survey(peers, slice).await,
+        rescue_days: rescue_days(cluster, slice),
     })
+}
+
+fn rescue_days(cluster: &Cluster, slice: &Slice) -> Option<u64> {
+    let until_ms = slice.members.get(&cluster.member)?.rescue_until_ms?;
+    Some(until_ms.checked_sub(cluster.clock.now_ms())? / (24 * 60 * 60 * 1_000))
 }
 
 async fn missing(client: &Client, rights: &[(&str, &str)]) -> Result<Vec<String>, CallError> {

@@ -158,7 +158,8 @@ fn read(secret: &Secret) -> Result<Request, String> {
             .map_err(|error| format!("`expiresAfter` must be a duration such as '1h': {error}"))?,
     };
     let (least, most) = EXPIRY_LIMITS;
-    if expires_after < least || expires_after > most {
+    let is_rescue = text(names::INVITATION_RESCUE_KEY).as_deref() == Some(names::TRUE);
+    if !is_rescue && (expires_after < least || expires_after > most) {
         return Err("`expiresAfter` must be between 1m and 30d".into());
     }
     Ok(Request {

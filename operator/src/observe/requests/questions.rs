@@ -190,7 +190,7 @@ async fn answer(
 ) -> Answer {
     let text = &text_of(map, uplink).unwrap_or_default();
     if matches!(serde_json::from_str(text), Ok(Question::Check {})) {
-        return checkup::answer(&cluster.client, peers, known.slice).await;
+        return checkup::answer(cluster, peers, known.slice).await;
     }
     let question = async {
         sealed(

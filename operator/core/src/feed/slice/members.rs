@@ -294,6 +294,7 @@ mod tests {
             key: PrivateKey::from_seed(&[1; 32]).public(),
             vouched: false,
             is_witness: false,
+            rescue_until_ms: None,
             attributes: crate::command::Attributes::default(),
             version: version.to_string(),
             memory: 0,

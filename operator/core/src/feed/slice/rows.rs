@@ -59,6 +59,7 @@ pub(super) fn member(state: &State, name: &MemberName) -> Option<MemberView> {
         key: row.key,
         vouched: row.voucher.is_some(),
         is_witness: row.is_witness(),
+        rescue_until_ms: row.trust.rescue.map(|rescue| rescue.expires_ms),
         attributes: row.attributes.clone(),
         version: row.version.clone(),
         level: row.level,

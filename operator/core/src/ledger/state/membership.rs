@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{Invitation, Lease, Member, MemberTrust, Rejection, Seat, State};
+use super::{Invitation, Lease, Member, MemberTrust, Rejection, Seat, State, rows::Rescue};
 use crate::{
     command::{Attributes, Newcomer, SignedCommand, admission_message},
     id::{Epoch, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey, Signature},
@@ -19,6 +19,9 @@ const MAX_INVITATIONS_OF_ONE: usize = 100;
 
 /// The longest time until an invitation expires, in milliseconds: 31 days. Operators issue them for 30 at most, by their own clocks.
 const LONGEST_INVITATION_MS: u64 = 31 * 24 * 60 * 60 * 1_000;
+
+/// The longest time until the invitation of a rescue file expires: 366 days.
+const LONGEST_RESCUE_MS: u64 = 366 * 24 * 60 * 60 * 1_000;
 
 /// The node id of a founder: the index of the entry that makes it a voter is not known when it is made, and index 1 is
 /// always the blank entry of the first term, which allocates nothing.
@@ -71,8 +74,22 @@ impl State {
                 most: MAX_INVITATIONS,
             });
         }
+        let lasts_ms = expires_ms.saturating_sub(self.time_ms);
+        let is_rescue = self.level >= Level::SOURCES
+            && (LONGEST_INVITATION_MS + 1..=LONGEST_RESCUE_MS).contains(&lasts_ms)
+            && self
+                .members
+                .get(&sponsor)
+                .is_some_and(|row| row.owner == owner);
         if self.level >= Level::BOUNDED_INVITATIONS {
-            self.check_invitations_of(&sponsor, expires_ms)?;
+            self.check_invitations_of(&sponsor, expires_ms, is_rescue)?;
+        }
+        if is_rescue {
+            self.cancel_rescue(&sponsor);
+            self.member_mut(&sponsor)?.trust.rescue = Some(Rescue {
+                invitation,
+                expires_ms,
+            });
         }
         let vouches = self.level >= Level::VOUCHERS
             && self
@@ -91,8 +108,21 @@ impl State {
         Ok(())
     }
 
-    /// Whether `sponsor` may issue one more, until `expires_ms`.
-    fn check_invitations_of(&self, sponsor: &MemberName, expires_ms: u64) -> Result<(), Rejection> {
+    /// Makes the rescue file of `sponsor` useless.
+    pub(super) fn cancel_rescue(&mut self, sponsor: &MemberName) {
+        let row = self.members.get_mut(sponsor);
+        if let Some(rescue) = row.and_then(|row| row.trust.rescue.take()) {
+            self.invitations.remove(&rescue.invitation);
+        }
+    }
+
+    /// Whether `sponsor` may issue one more invitation, until `expires_ms`.
+    fn check_invitations_of(
+        &self,
+        sponsor: &MemberName,
+        expires_ms: u64,
+        is_rescue: bool,
+    ) -> Result<(), Rejection> {
         let own = self
             .invitations
             .values()
@@ -123,7 +153,7 @@ impl State {
                 ),
             });
         }
-        if expires_ms > self.time_ms.saturating_add(LONGEST_INVITATION_MS) {
+        if expires_ms > self.time_ms.saturating_add(LONGEST_INVITATION_MS) && !is_rescue {
             return Err(Rejection::Invalid {
                 reason: "`expiresMs` must be at most 31 days from now".into(),
             });
@@ -147,8 +177,16 @@ impl State {
     ) -> Result<(), Rejection> {
         own_key(signed, &newcomer)?;
         self.may_enter(invitation, &newcomer, proof)?;
-        let invitation = self.invitations.remove(&invitation);
-        let (sponsor, invite) = invitation.map(|it| (it.sponsor, it.proof)).unzip();
+        let used = self.invitations.remove(&invitation);
+        let (sponsor, invite) = used.map(|used| (used.sponsor, used.proof)).unzip();
+        if let Some(row) = sponsor
+            .as_ref()
+            .and_then(|sponsor| self.members.get_mut(sponsor))
+        {
+            row.trust
+                .rescue
+                .take_if(|rescue| rescue.invitation == invitation);
+        }
         let voucher = invite.flatten().map(|invite| {
             let (invite, admit) = (SignedCommand::clone(&invite), signed.clone());
             Arc::new(Voucher { invite, admit })

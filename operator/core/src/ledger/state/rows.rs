@@ -449,6 +449,14 @@ impl Placement {
     }
 }
 
+/// An invitation for the sponsor's own owner that lasts longer than other invitations may.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Rescue {
+    pub(crate) invitation: PublicKey,
+    pub(crate) expires_ms: u64,
+}
+
 /// The columns of a member from [`Level::TRUST`] on.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -459,6 +467,9 @@ pub struct MemberTrust {
     /// Whether it entered as a witness.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_witness: bool,
+    /// The open invitation of its rescue file.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) rescue: Option<Rescue>,
     /// The rotations that led to its key, the newest first.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) links: Vec<Link>,

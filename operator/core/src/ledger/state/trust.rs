@@ -136,6 +136,8 @@ impl State {
         );
         member.trust.links.truncate(MAX_LINKS);
         self.members.insert(name.clone(), member);
+        // A thief of the old key may have made the rescue file.
+        self.cancel_rescue(name);
         if let Some(numbers) = self.issuers.remove(&old) {
             self.issuers.insert(next.key, numbers);
         }

@@ -130,3 +130,31 @@ fn a_workload_that_is_created_again_starts_in_its_orphaned_primary() {
         member("one")
     );
 }
+
+#[test]
+fn a_rescue_file_admits_its_own_owner_for_a_year_until_it_is_replaced_or_used() {
+    const YEAR_MS: u64 = 365 * 24 * 60 * 60 * 1_000;
+    let invite = |seed, owner: &str| Command::Invite {
+        invitation: key(seed).public(),
+        owner: owner.parse().unwrap(),
+        expires_ms: NOW_MS + YEAR_MS,
+    };
+    let mut ledger = upgraded();
+    ledger.state.level = Level::TRAFFIC;
+    assert!(ledger.refused(1, &invite(98, "acme")).contains("31 days"));
+    ledger.state.level = Level::SOURCES;
+    assert!(
+        ledger
+            .refused(1, &invite(98, "stranger"))
+            .contains("31 days")
+    );
+    accepted(ledger.ask(1, &invite(98, "acme")));
+    accepted(ledger.ask(1, &invite(99, "acme")));
+    assert_eq!(
+        ledger.state.invitations.keys().collect::<Vec<_>>(),
+        [&key(99).public()]
+    );
+    assert!(ledger.member("one").trust.rescue.is_some());
+    accepted(ledger.admit(newcomer("spare", "acme", 9), 9));
+    assert_eq!(ledger.member("one").trust.rescue, None);
+}
