@@ -8,6 +8,7 @@ use hanse_e2e::{
     Binaries, Fleet, Links, MemberPlan, SOON, await_condition, free_ports,
     workspace::{self, WorkDir},
 };
+use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 
 const SOURCE: &str = "bergen";
@@ -154,6 +155,44 @@ async fn join_and_leave_without_a_trace(fleet: &mut Fleet) -> Result<()> {
     Ok(())
 }
 
+/// The second drill is killed, and the workload returns all the same.
+async fn drill(fleet: &Fleet) -> Result<()> {
+    let wait = [
+        "wait",
+        "fwl/wiki",
+        "-n",
+        "shop",
+        "--for=condition=Survivable",
+        "--timeout=2m",
+    ];
+    fleet.kubectl(SOURCE, &wait).await?;
+    let report = fleet
+        .hanse(OTHER, &["drill", "shop/wiki", "--hold=1s", "-o", "json"])
+        .await?;
+    let report: Value = serde_json::from_str(&report)?;
+    assert_eq!(
+        (&report["passed"], &report["member"]),
+        (&json!(true), &json!(SOURCE)),
+        "{report}"
+    );
+
+    fleet.kubectl(SOURCE, &wait).await?;
+    let mut killed = fleet
+        .cli(
+            SOURCE,
+            &["drill", "shop/wiki", "--hold=10s", "--timeout=10s"],
+        )?
+        .spawn()?;
+    let hosts = "{.status.ready} {.status.hosts}";
+    fleet
+        .await_value(SOURCE, "fwl/wiki", "shop", hosts, "2 lubeck")
+        .await?;
+    killed.kill().await?;
+    fleet
+        .await_value(SOURCE, "fwl/wiki", "shop", hosts, "2 bergen")
+        .await
+}
+
 async fn lose_the_source(fleet: &mut Fleet) -> Result<()> {
     let password = fleet
         .value(SOURCE, "secret/wiki-login", "shop", "{.data.password}")
@@ -228,6 +267,7 @@ async fn two_clusters_and_a_witness_keep_a_running_release_through_the_loss_of_e
         .await_value(OTHER, "fwl/wiki", "shop", captured, "second")
         .await?;
     await_quorum(&fleet, OTHER, Quorum::Healthy).await?;
+    drill(&fleet).await?;
     lose_the_source(&mut fleet).await?;
 
     fleet.restart(SOURCE).await?;

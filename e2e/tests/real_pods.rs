@@ -128,7 +128,7 @@ async fn copies_come_from_snapshots_and_a_failed_snapshot_blocks_no_drain() -> R
 #[ignore = "needs root, containerd and unbound: `.ci/run data` runs it"]
 async fn a_running_release_with_a_volume_is_federated_fails_over_and_returns() -> Result<()> {
     let by_event = &Box::pin(data::source::run()).await?[data::source::WIKI.name];
-    for event in ["upgrade", "return"] {
+    for event in ["upgrade", "return", "drill"] {
         assert_eq!(by_event[event].lost_writes, 0, "{event}");
     }
     Ok(())

@@ -5,10 +5,10 @@ use hanse_crds::names::DEFAULT_NAMESPACE;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::{
-    audit, backup, check, completion, connect, cordon, dashboard, data, diff, drain, explain,
-    failure::Failure, federate, history, invite, logs, members, outages, output::Streams, pods,
-    rebalance, recover, restart, restore, revoke, rollout, rotate_key, simulate, status, vote,
-    wrap,
+    audit, backup, check, completion, connect, cordon, dashboard, data, diff, drain, drill,
+    explain, failure::Failure, federate, history, invite, logs, members, outages, output::Streams,
+    pods, rebalance, recover, restart, restore, revoke, rollout, rotate_key, simulate, status,
+    vote, wrap,
 };
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, \
@@ -36,7 +36,14 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ),
     (
         "Change a workload",
-        &["diff", "simulate", "rollout", "restart", "rebalance"],
+        &[
+            "diff",
+            "simulate",
+            "rollout",
+            "restart",
+            "rebalance",
+            "drill",
+        ],
     ),
     (
         "Data",
@@ -127,6 +134,7 @@ enum Command {
     Uncordon(cordon::Uncordon),
     Drain(drain::Drain),
     Rebalance(rebalance::Rebalance),
+    Drill(drill::Drill),
     Promote(data::Promote),
     AcceptLoss(data::AcceptLoss),
     Resync(data::Resync),
@@ -185,6 +193,7 @@ impl Arguments {
                 let now = Timestamp::now();
                 rebalance::run(client, usual, &rebalance, now, streams).await
             }
+            Command::Drill(asked) => Box::pin(drill::run(client, usual, &asked, streams)).await,
             Command::Promote(promote) => data::promote(client, usual, &promote, streams).await,
             Command::AcceptLoss(accept) => data::accept_loss(client, usual, &accept, streams).await,
             Command::Resync(resync) => data::resync(client, usual, &resync, streams).await,

@@ -23,7 +23,7 @@ use crate::{
 };
 
 mod cluster;
-mod delegation;
+pub(crate) mod delegation;
 mod line;
 mod member;
 

@@ -9,7 +9,7 @@
 //!                           invite   Secret  ──► operator ──► token
 //!                           revoke   annotation ──► operator ──► status
 //!                           endorse, expel, readmit, rotate-key   annotation ──► operator ──► status
-//!                           rollout, restart   annotation ──► operator ──► status
+//!                           rollout, restart, drill   annotation ──► operator ──► status
 //!                           recover  annotation ──► operator ──► status
 //!                           backup   program in the operator's container ──► encrypted file; restore: the other way
 //!                           cordon, uncordon   spec ──► operator ──► condition
@@ -45,6 +45,7 @@ mod dashboard;
 mod data;
 mod diff;
 mod drain;
+mod drill;
 mod encryption;
 mod explain;
 mod failure;

@@ -144,6 +144,7 @@ impl Fleet {
             lineage: None,
             rollout: None,
             restarts: None,
+            drill: None,
             longest_grace: 30,
         };
         self.state.workloads.insert(key, workload);

@@ -1,6 +1,9 @@
 //! Two clusters and a witness. A Helm release with a volume runs in bergen before it is federated, fails over to lubeck, and moves back.
 
-use std::fs;
+use std::{
+    fs,
+    io::{self, Write as _},
+};
 
 use anyhow::{Result, ensure};
 use tokio::process::Command;
@@ -85,6 +88,10 @@ pub async fn run() -> Result<Outcomes> {
     drill.await_copies(SOURCE, &[HOME], "Current").await?;
     drill.judge("return", &[shop::CUSTOMER], None).await?;
 
+    drill.prove_a_failover("shop/wiki").await?;
+    drill.await_copies(SOURCE, &[HOME], "Current").await?;
+    drill.judge("drill", &[shop::CUSTOMER], None).await?;
+
     let pods = drill.shell(SOURCE, PODS).await?;
     drill
         .shell(SOURCE, "kubectl -n shop delete fwl wiki --timeout=2m")
@@ -96,6 +103,7 @@ pub async fn run() -> Result<Outcomes> {
         "the deletion has restarted the application"
     );
     drop(client);
+    Box::pin(drill.wrap_with_data()).await?;
     drill.fleet.end().await?;
     Ok(drill.outcomes)
 }
@@ -149,6 +157,58 @@ impl Drill {
             chart.display()
         );
         self.shell(SOURCE, &upgrade).await.map(drop)
+    }
+
+    async fn prove_a_failover(&self, workload: &str) -> Result<()> {
+        let fwl = format!("fwl -n {}", workload.replace('/', " "));
+        let script = format!(
+            "for condition in Ready Protected Survivable; do kubectl wait {fwl} --for=condition=$condition --timeout=3m; done
+            kubectl hanse drill {workload} --hold=10s --timeout=2m --resolver={RESOLVER}"
+        );
+        let report = self.shell(SOURCE, &script).await?;
+        writeln!(io::stderr(), "{report}")?;
+        ensure!(!report.contains("not probed"), "{report}");
+        Ok(())
+    }
+
+    /// The same chart with a second tier, rendered by `helm template`, which generates another password at each run.
+    async fn wrap_with_data(&self) -> Result<()> {
+        let chart = workspace::root().join("e2e/tests/federate/wiki");
+        let pipeline = |title: &str| {
+            format!(
+                "{{ helm template notes '{}' --set front=true,title={title}; echo ---; kubectl create secret generic mail --dry-run=client -o yaml; }} |
+                kubectl hanse wrap notes -n notes --data | kubectl apply --server-side -f -",
+                chart.display()
+            )
+        };
+        for member in [SOURCE, HOME] {
+            self.shell(member, "kubectl create namespace notes").await?;
+        }
+        self.shell(SOURCE, &pipeline("first")).await?;
+        let (read_password, read_title) = (
+            PASSWORD.replace("shop", "notes"),
+            TITLE.replace("shop", "notes"),
+        );
+        let password = self.shell(SOURCE, &read_password).await?;
+        self.prove_a_failover("notes/notes").await?;
+        let upgrade = self.shell(SOURCE, &pipeline("second")).await;
+        ensure!(
+            upgrade
+                .as_ref()
+                .is_err_and(|error| format!("{error:#}").contains("field is immutable")),
+            "{upgrade:?}"
+        );
+        for member in [SOURCE, HOME] {
+            self.await_output(member, &read_title, "second").await?;
+            self.await_output(member, &read_password, password.trim())
+                .await?;
+        }
+        self.shell(
+            SOURCE,
+            "kubectl -n notes wait fwl --all --for=condition=Ready --timeout=2m",
+        )
+        .await
+        .map(drop)
     }
 
     async fn await_output(&self, member: &str, script: &str, expected: &str) -> Result<()> {

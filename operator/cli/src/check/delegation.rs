@@ -86,7 +86,7 @@ pub(super) async fn lines(client: &Client, namespace: &str, resolver: Option<IpA
     .await
 }
 
-fn system_resolver() -> Option<IpAddr> {
+pub(crate) fn system_resolver() -> Option<IpAddr> {
     fs::read_to_string("/etc/resolv.conf")
         .ok()?
         .lines()
@@ -148,10 +148,10 @@ impl Server<'_> {
     }
 }
 
-struct Resolver(IpAddr);
+pub(crate) struct Resolver(pub(crate) IpAddr);
 
 impl Resolver {
-    async fn addresses(&self, name: &str) -> Vec<IpAddr> {
+    pub(crate) async fn addresses(&self, name: &str) -> Vec<IpAddr> {
         if let Ok(address) = name.parse() {
             return vec![address];
         }

@@ -271,7 +271,7 @@ pub enum Command {
         /// The verdict.
         verdict: Verdict,
     },
-    /// The issuer's owner steers a rollout, or restarts pods.
+    /// The issuer's owner steers a rollout, restarts pods, or runs a drill.
     Steer {
         /// Which workload.
         workload: WorkloadKey,

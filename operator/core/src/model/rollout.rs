@@ -162,6 +162,21 @@ pub enum Steering {
     Restart,
     /// Deletes one pod in one member. It needs no `spec.rollout`.
     RestartPod { member: MemberName, pod: String },
+    /// Moves the workload off `member`, and back after `seconds`. It needs no `spec.rollout`, and replaces an earlier request.
+    Drill { member: MemberName, seconds: u32 },
+}
+
+/// The longest time for which a drill keeps a workload off a member.
+pub const MAX_DRILL_SECONDS: u32 = 3_600;
+
+/// The last drill that the owner asked for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Drill {
+    /// The member that the workload leaves.
+    pub member: MemberName,
+    /// When the workload moves back, in seconds since 1970 by the leader's clock.
+    pub until: i64,
 }
 
 /// The last restarts that the owner asked for.

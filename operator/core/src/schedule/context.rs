@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 use self::{verdicts::Verdicts, view::PlanView};
 use super::{
     eligible::{candidates::Candidates, endpoints::Endpoints, rooms},
-    history::observations::WorkloadObservations,
+    history::observations::{DrillPhase, WorkloadObservations},
 };
 use crate::{
     capacity::Room,
@@ -150,6 +150,20 @@ impl<'a> WorkloadContext<'a> {
 
     pub(crate) fn may_host(&self, name: &MemberName) -> bool {
         self.verdicts.may_host(name)
+    }
+
+    pub(crate) fn drill(&self) -> Option<&'a DrillPhase> {
+        self.observations?.drill.as_ref()
+    }
+
+    /// The member to which a `Single` returns after a drill, if that member could start it now.
+    pub(crate) fn returns_to(&self) -> Option<&'a MemberName> {
+        let DrillPhase::Back(member) = self.drill()? else {
+            return None;
+        };
+        let could_start =
+            self.may_host(member) && !self.view.is_unresponsive(member) && self.has_room(member);
+        (could_start && !self.placed.contains_key(member)).then_some(member)
     }
 
     /// Whether a candidate has no placement and is not ruled out.

@@ -1,9 +1,10 @@
 //! How have hosts behaved over time?
 //!
-//! The `observer` passes each `input` to six trackers: `refusals`, `unready`, `returns`, `lost`, `headroom` and `timetable`. Each records
+//! The `observer` passes each `input` to the trackers `refusals`, `unready`, `returns`, `lost`, `headroom`, `timetable` and `drills`. Each records
 //! when a condition began, and adds to the `observations` once it has lasted long enough. A new leader starts these timers again, so no
 //! replica moves early.
 
+mod drills;
 mod headroom;
 pub(super) mod input;
 mod lost;

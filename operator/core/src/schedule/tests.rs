@@ -31,6 +31,7 @@ mod awaited;
 mod capacity;
 mod data;
 mod drain;
+mod drills;
 mod endpoints;
 mod exhaustive;
 mod failback;
@@ -166,6 +167,7 @@ impl Federation {
             lineage: None,
             rollout: None,
             restarts: None,
+            drill: None,
         };
         self.state.workloads.insert(key, workload);
     }

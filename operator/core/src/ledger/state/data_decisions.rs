@@ -83,6 +83,10 @@ impl State {
         };
         self.check_choice(key, lineage, &choice)?;
         let is_source = choice.member.as_ref() == Some(&lineage.source);
+        // The end of a drill must not undo the owner's choice.
+        if let Some(row) = self.workloads.get_mut(key) {
+            row.drill = None;
+        }
         if let Some(consents) = self.lineage_mut(key).map(|lineage| &mut lineage.consents) {
             if is_source {
                 consents.adopt = Some(Epoch(index));

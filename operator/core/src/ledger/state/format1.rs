@@ -173,6 +173,7 @@ fn workload(index: u64, home: MemberName, signed: &SignedCommand, spec: Workload
         lineage: None,
         rollout: None,
         restarts: None,
+        drill: None,
     }
 }
 

@@ -18,7 +18,7 @@ use crate::{
     keyring::Link,
     level::Level,
     reason::Reason,
-    rollout::{Progress, Restarts},
+    rollout::{Drill, Progress, Restarts},
     shared,
     voucher::Voucher,
     workload::{GroupKind, ManifestId, Share, Versions, WorkloadSpec, is_default},
@@ -251,6 +251,8 @@ pub struct Workload {
     pub rollout: Option<Box<Rollout>>,
     /// The restarts that its owner asked for.
     pub restarts: Option<Box<Restarts>>,
+    /// Its last drill.
+    pub drill: Option<Box<Drill>>,
 }
 
 /// The rollout of a workload.
@@ -333,6 +335,8 @@ struct StoredWorkload {
     rollout: Option<Progress>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restarts: Option<Box<Restarts>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    drill: Option<Box<Drill>>,
 }
 
 impl From<Workload> for StoredWorkload {
@@ -351,6 +355,7 @@ impl From<Workload> for StoredWorkload {
             lineage,
             rollout,
             restarts,
+            drill,
         }: Workload,
     ) -> Self {
         Self {
@@ -366,6 +371,7 @@ impl From<Workload> for StoredWorkload {
             lineage,
             rollout: rollout.map(|rollout| rollout.progress),
             restarts,
+            drill,
         }
     }
 }
@@ -382,6 +388,7 @@ impl TryFrom<StoredWorkload> for Workload {
                 .rollout
                 .map(|progress| Box::new(Rollout { newest, progress })),
             restarts: stored.restarts,
+            drill: stored.drill,
             proof: stored.proof,
             home: stored.home,
             generation: stored.generation,

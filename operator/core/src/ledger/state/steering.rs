@@ -1,9 +1,9 @@
-//! An owner's requests about a rollout, and its restarts of pods.
+//! An owner's requests about a rollout, its restarts of pods, and its drills.
 
 use super::{Rejection, Rollout, State, Workload, rows::at_revision};
 use crate::{
     id::{Epoch, MemberName, WorkloadKey},
-    rollout::{Phase, PodRestart, Progress, Steering, Verdict},
+    rollout::{Drill, MAX_DRILL_SECONDS, Phase, PodRestart, Progress, Steering, Verdict},
     workload::Manifest,
 };
 
@@ -14,7 +14,7 @@ const STALE: &str = "the rollout has gone on since this request was made: see `k
 const NOT_UNDER_WAY: &str = "no rollout is under way";
 
 impl State {
-    pub(super) fn steer(
+    pub(crate) fn steer(
         &mut self,
         index: u64,
         key: &WorkloadKey,
@@ -60,10 +60,47 @@ impl State {
                     name: pod,
                 });
             }
+            Steering::Drill { member, seconds } => {
+                row.drill = Some(self.drill(key, &row, member, seconds)?.into());
+            }
         }
         self.workloads.insert(key.clone(), row);
         self.advance_rollout(key);
         Ok(())
+    }
+
+    fn drill(
+        &self,
+        key: &WorkloadKey,
+        row: &Workload,
+        member: MemberName,
+        seconds: u32,
+    ) -> Result<Drill, Rejection> {
+        if seconds > MAX_DRILL_SECONDS {
+            return Err(Rejection::invalid("a drill lasts at most one hour"));
+        }
+        if row.spec.has_claims() && row.spec.data.is_none() {
+            return Err(Rejection::invalid(
+                "its volumes would stay behind: add `spec.data` first",
+            ));
+        }
+        let now = (self.time_ms / 1_000).cast_signed();
+        let last = row.drill.as_ref();
+        if let Some(other) = last.filter(|last| last.member != member && now < last.until) {
+            return Err(Rejection::invalid(format!(
+                "a drill keeps it off {} already",
+                other.member
+            )));
+        }
+        if self.placements.get(key, &member).is_none()
+            && last.is_none_or(|last| last.member != member)
+        {
+            return Err(Rejection::invalid(format!("it does not run in {member}")));
+        }
+        Ok(Drill {
+            member,
+            until: now + i64::from(seconds),
+        })
     }
 
     fn check_pod(

@@ -94,6 +94,7 @@ impl State {
             spec: stable,
             rollout,
             restarts: existing.and_then(|row| row.restarts.clone()),
+            drill: existing.and_then(|row| row.drill.clone()),
             home,
             generation: Generation(index),
             born: existing.map_or(Generation(index), |row| row.born),

@@ -462,6 +462,7 @@ fn place_single(state: &mut State, grace_seconds: Option<u32>) {
         lineage: None,
         rollout: None,
         restarts: None,
+        drill: None,
     };
     state.workloads.insert(key.clone(), workload);
     let placement = Placement {

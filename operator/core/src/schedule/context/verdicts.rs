@@ -71,6 +71,14 @@ impl<'a> Verdicts<'a> {
                 verdicts.staying.insert(name.clone());
             }
         }
+        if let Some(name) = observations.drained_by_drill(key, workload)
+            && (may_leave_drained || !placed.contains_key(name))
+        {
+            let exclusion = Exclusion::new(filter::DRAINED, "a drill keeps the workload off it");
+            verdicts.excluded.entry(name.clone()).or_insert(exclusion);
+            verdicts.staying.remove(name);
+            verdicts.refusing.remove(name);
+        }
         if let Some(affinity) = Affinity::of(state, key) {
             for name in candidates.iter().chain(placed.keys()) {
                 if let Some(exclusion) = affinity.objection(name) {

@@ -17,7 +17,7 @@ use crate::{
 pub(crate) struct PlanView<'a> {
     pub(crate) state: &'a State,
     pub(crate) soft: &'a SoftState<'a>,
-    /// The members that their owners drain.
+    /// The members that their owners drain, and the member that a drill drains of the planned workload.
     pub(crate) drained: &'a BTreeSet<MemberName>,
     /// Members by their number of placements, this plan's included.
     pub(crate) order: &'a LoadOrder,

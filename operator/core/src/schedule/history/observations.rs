@@ -45,6 +45,17 @@ pub(crate) struct WorkloadObservations {
     pub(crate) moves_left: Option<u32>,
     /// How far its autoscaler may go in some members from now on.
     pub(crate) limits_by_use: Option<AutoscalerLimits>,
+    /// The phase of its drill.
+    pub(crate) drill: Option<DrillPhase>,
+}
+
+/// The move that a drill asks for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum DrillPhase {
+    /// The workload leaves this member.
+    Away(MemberName),
+    /// The workload returns to this member.
+    Back(MemberName),
 }
 
 /// How far the autoscaler of a workload may go in some members from now on.
@@ -109,6 +120,18 @@ impl Observations {
     /// How many replicas a workload has by its timetable instead of `placement.replicas`.
     pub(crate) fn wanted(&self, key: &WorkloadKey) -> Option<u32> {
         self.get(key)?.wanted
+    }
+
+    /// The member that a drill drains of this workload alone. A primary is asked for a handover instead, so that it stays a follower.
+    pub(crate) fn drained_by_drill(
+        &self,
+        key: &WorkloadKey,
+        workload: &Workload,
+    ) -> Option<&MemberName> {
+        match &self.get(key)?.drill {
+            Some(DrillPhase::Away(member)) if workload.spec.data.is_none() => Some(member),
+            Some(_) | None => None,
+        }
     }
 
     /// The members that a share of this workload has to leave.

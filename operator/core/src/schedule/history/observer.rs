@@ -1,7 +1,7 @@
 //! Runs the trackers over the workloads that changed, and collects their conclusions.
 //!
 //! ```text
-//!  reports, rows ─ difference ─► Refusals, Unready, Returns, LostMembers, Headroom (since when), Timetables
+//!  reports, rows ─ difference ─► Refusals, Unready, Returns, LostMembers, Headroom (since when), Timetables, Drills
 //!                                                  └─► judge (by now) ─► Observations ─► planner
 //! ```
 
@@ -10,8 +10,9 @@ use std::{collections::BTreeSet, sync::Arc};
 use imbl::OrdMap;
 
 use super::{
-    headroom::Headroom, input::ObserverInput, lost::LostMembers, observations::Observations,
-    refusals::Refusals, returns::Returns, timetable::Timetables, unready::Unready,
+    drills::Drills, headroom::Headroom, input::ObserverInput, lost::LostMembers,
+    observations::Observations, refusals::Refusals, returns::Returns, timetable::Timetables,
+    unready::Unready,
 };
 use crate::{
     id::WorkloadKey,
@@ -29,6 +30,7 @@ pub struct Observer {
     awaited: LostMembers,
     headroom: Headroom,
     timetables: Timetables,
+    drills: Drills,
     /// The last input, so that only changes are read.
     workloads: OrdMap<WorkloadKey, Workload>,
     placements: PerHost<Arc<Placement>>,
@@ -46,6 +48,7 @@ impl Observer {
             self.awaited.note(&input, &key);
             self.headroom.note(&input, &key);
             self.timetables.note(&input, &key);
+            self.drills.note(&input, &key);
         }
         let mut observations = Observations::default();
         self.refusals.judge(&input, &mut observations);
@@ -54,6 +57,7 @@ impl Observer {
         self.awaited.judge(&input, &mut observations);
         self.headroom.judge(&input, &mut observations);
         self.timetables.judge(&input, &mut observations);
+        self.drills.judge(&input, &mut observations);
         observations
     }
 

@@ -20,6 +20,7 @@ use crate::{
     schedule::{
         context::WorkloadContext,
         eligible::{endpoints::grants_gateway, filter::DRAINED},
+        history::observations::DrillPhase,
         share::ranking,
     },
     workload::{DataDriver, DataRules},
@@ -39,7 +40,8 @@ pub(crate) fn primary(context: &WorkloadContext<'_>, rules: &DataRules) -> Selec
     if let Some(choice) = choice.filter(|choice| choice.accepts_loss) {
         return replace(context, source, choice);
     }
-    let may_stay = context.may_host(source) && choice.is_none();
+    let may_stay =
+        context.may_host(source) && choice.is_none() && !hands_over_for_a_drill(context, source);
     if may_stay && (is_placed || !context.view.is_unresponsive(source)) {
         return start(context, source, Reason::WorkloadChanged);
     }
@@ -54,6 +56,19 @@ pub(crate) fn primary(context: &WorkloadContext<'_>, rules: &DataRules) -> Selec
             Some(_) | None => fail_over(context, lineage, rules),
         },
     }
+}
+
+/// A return begins only with a follower that keeps up, so that a failed drill leaves `Placed` true.
+fn hands_over_for_a_drill(context: &WorkloadContext<'_>, source: &MemberName) -> bool {
+    let is_placed = context.placed.contains_key(source);
+    let is_asked = match context.drill() {
+        Some(DrillPhase::Away(member)) => member == source,
+        Some(DrillPhase::Back(_)) => takers(context).iter().any(|(name, copy)| {
+            Some(*name) == context.returns_to() && (!is_placed || copy.keeps_up())
+        }),
+        None => false,
+    };
+    is_asked && (is_placed || context.is_standby(source))
 }
 
 /// Prefers a member that followers can reach.
@@ -401,6 +416,11 @@ fn successors<'a>(context: &'a WorkloadContext<'_>) -> Vec<(&'a MemberName, Copy
 fn takers<'a>(context: &'a WorkloadContext<'_>) -> Vec<(&'a MemberName, CopyReport)> {
     let choice = context.view.state.choice(context.key);
     let chosen = choice.and_then(|choice| choice.member.as_ref());
+    let chosen = chosen.or_else(|| {
+        context
+            .returns_to()
+            .filter(|member| followers(context).any(|name| name == *member))
+    });
     let mut copies = copies(context);
     copies.retain(|(name, _)| {
         chosen.is_none_or(|chosen| chosen == *name)

@@ -138,7 +138,9 @@ pub(crate) fn single(context: &WorkloadContext<'_>) -> Selection {
             && state.may_run_elsewhere(key, name).is_none()
     };
     let current = context.placed.keys().find(|name| context.may_host(name));
-    let chosen = current
+    let chosen = context
+        .returns_to()
+        .or(current)
         .or_else(|| former_hosts().find(may_restart))
         .unwrap_or(best);
     let mut desired = DesiredShares::new();

@@ -23,7 +23,11 @@ pub(crate) fn for_leaving(context: &WorkloadContext<'_>, name: &MemberName) -> R
     if exclusion.is_some_and(|it| it.reason == DRAINED) {
         return Reason::MemberDrained { member };
     }
-    let message = exclusion.map_or_else(String::new, |it| it.message.clone());
+    let message = match exclusion {
+        Some(exclusion) => exclusion.message.clone(),
+        None if context.drill().is_some() => "a drill moves the workload".to_owned(),
+        None => String::new(),
+    };
     Reason::MemberExcluded { member, message }.bounded()
 }
 

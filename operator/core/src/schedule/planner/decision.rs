@@ -76,10 +76,13 @@ impl Planner {
     ) -> Option<Decision> {
         let (number, candidates) = self.groups.of(key)?;
         let workload = self.state.workloads.get(key)?;
+        let drilled = soft.observations.drained_by_drill(key, workload);
+        let with_drilled =
+            drilled.map(|member| self.drained.iter().chain([member]).cloned().collect());
         let view = PlanView {
             state: &self.state,
             soft,
-            drained: &self.drained,
+            drained: with_drilled.as_ref().unwrap_or(&self.drained),
             order: &self.order,
             rooms: &self.rooms,
         };

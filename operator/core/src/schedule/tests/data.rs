@@ -153,6 +153,29 @@ fn a_drain_waits_for_a_copy_then_for_the_last_writes() {
 }
 
 #[test]
+fn a_drill_hands_over_twice_and_its_member_follows_in_between() {
+    let mut federation = Federation::with_followers();
+    federation.drill("acme-1");
+    let hand_over = |federation: &mut Federation, second, [from, to]: [&str; 2]| {
+        federation.copy(to, 4);
+        assert!(federation.at(second).starts_with(&format!("{from} - ")));
+        assert_eq!(federation.at(second), "");
+        federation.copy(to, 0);
+        assert!(federation.at(second).starts_with(&format!("{to} 1 ")));
+        federation.come(&key(), to, PlacementPhase::Ready);
+    };
+    hand_over(&mut federation, 1, ["acme-1", "acme-3"]);
+    federation.copy("acme-2", 0);
+    // The drilled member has no copy yet, and no other follower takes its place.
+    assert_eq!(
+        (federation.at(100), federation.unplaced()),
+        (String::new(), None)
+    );
+    hand_over(&mut federation, 101, ["acme-3", "acme-1"]);
+    assert_eq!(federation.at(102), "");
+}
+
+#[test]
 fn a_handover_that_no_follower_completes_returns_to_the_source() {
     let mut federation = Federation::with_followers();
     federation.copy("acme-2", 4);

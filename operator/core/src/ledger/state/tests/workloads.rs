@@ -51,6 +51,7 @@ fn a_workload_is_created_with_its_authors_signature() {
         lineage: None,
         rollout: None,
         restarts: None,
+        drill: None,
     };
     assert_eq!(*ledger.state.workloads, OrdMap::unit(workload(WEB), web));
 }
@@ -75,6 +76,7 @@ fn every_member_of_its_owner_changes_a_workload_on_the_generation_it_saw() {
         lineage: None,
         rollout: None,
         restarts: None,
+        drill: None,
     };
     assert_eq!(ledger.state.workloads[&workload(WEB)], web);
 }

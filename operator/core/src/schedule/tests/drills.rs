@@ -1,0 +1,63 @@
+//! A drill moves one workload off a member, and back without a further request.
+
+use super::*;
+use crate::rollout::Steering;
+
+impl Federation {
+    /// Asks for a drill that ends at second 100.
+    pub(super) fn drill(&mut self, name: &str) {
+        self.state.time_ms = TIME.cast_unsigned() * 1_000;
+        let request = Steering::Drill {
+            member: name.parse().unwrap(),
+            seconds: 100,
+        };
+        self.state
+            .steer(self.index, &WEB.parse().unwrap(), request)
+            .unwrap();
+    }
+
+    fn all_ready(&mut self) -> &mut Self {
+        for name in self.shares().keys() {
+            self.come(&WEB.parse().unwrap(), name, PlacementPhase::Ready);
+        }
+        self
+    }
+}
+
+#[test]
+fn divided_replicas_leave_and_return_behind_a_surge() {
+    let mut federation = Federation::of(&["acme-1", "beta-1"]).with(Mode::Divided, Some(4));
+    federation.at(0);
+    let before = federation.all_ready().shares();
+    federation.drill("beta-1");
+    assert_eq!(federation.at(1), "acme-1 4, 2 more (beta-1 is drained)");
+    assert_eq!(federation.at(2), "");
+    federation.all_ready().at(3);
+    assert_eq!(federation.shares(), [("acme-1".to_owned(), 4)].into());
+    assert_eq!(federation.all_ready().at(99), "");
+    federation.at(100);
+    assert_eq!(federation.shares().values().sum::<u32>(), 6);
+    federation.all_ready().at(101);
+    assert_eq!(federation.shares(), before);
+}
+
+#[test]
+fn a_single_stops_before_each_start_and_stays_away_from_a_member_that_is_drained_meanwhile() {
+    let mut federation = Federation::of(&["acme-1", "acme-2"]).with(Mode::Single, None);
+    federation.at(0);
+    federation.drill("acme-1");
+    assert!(federation.at(1).starts_with("acme-1 - "));
+    assert!(federation.at(2).starts_with("acme-2 1 "));
+    assert_eq!(
+        federation.schedule("acme-1", Scheduling::Drained).at(100),
+        ""
+    );
+    assert!(
+        federation
+            .schedule("acme-1", Scheduling::Enabled)
+            .at(101)
+            .starts_with("acme-2 - ")
+    );
+    assert!(federation.at(102).starts_with("acme-1 1 "));
+    assert_eq!(federation.at(103), "");
+}
