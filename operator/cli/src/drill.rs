@@ -193,7 +193,7 @@ async fn timed(name: &'static str, step: impl Future<Output = Result<(), String>
     let problem = Box::pin(step).await.err();
     Step {
         name,
-        seconds: report::seconds(began.elapsed()),
+        seconds: probe::seconds(began.elapsed()),
         problem,
     }
 }

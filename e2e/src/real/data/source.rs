@@ -34,7 +34,8 @@ const VALUES: &str =
 
 const PODS: &str = "kubectl -n shop get pods -l app=wiki -o jsonpath='{range .items[*]}{.metadata.uid} {..restartCount}{end}'";
 const PASSWORD: &str = "kubectl -n shop get secret wiki-login -o jsonpath={.data.password}";
-const TITLE: &str = "kubectl -n shop get deployment wiki -o jsonpath='{..env[0].value}'";
+const TITLE: &str =
+    "kubectl -n shop get deployment wiki -o jsonpath='{..containers[0].env[0].value}'";
 
 /// A pod of a hook that would migrate the files.
 const RUN_A_HOOK: &str = r#"kubectl -n shop run hook --image=registry.example/pod:1 \

@@ -10,7 +10,6 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::report::seconds;
 use crate::check::delegation::{Resolver, system_resolver};
 
 const EVERY: Duration = Duration::from_millis(250);
@@ -18,6 +17,11 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
 /// The ports to try if a route has no probe.
 const USUAL_PORTS: [u16; 2] = [443, 80];
+
+/// A duration in seconds, to a tenth.
+pub(super) fn seconds(duration: Duration) -> f64 {
+    (duration.as_secs_f64() * 10.0).round() / 10.0
+}
 
 /// The probes of one host name.
 #[derive(Debug, Clone, Default, Serialize)]

@@ -1,16 +1,9 @@
 //! The report of a drill.
 
-use std::time::Duration;
-
 use serde::Serialize;
 
 use super::probe::Probed;
 use crate::{failure::Failure, prose::clean_line, request::Workload, table::Paint};
-
-/// A duration in seconds, to a tenth.
-pub(super) fn seconds(duration: Duration) -> f64 {
-    (duration.as_secs_f64() * 10.0).round() / 10.0
-}
 
 #[derive(Debug, Serialize)]
 pub(super) struct Step {
