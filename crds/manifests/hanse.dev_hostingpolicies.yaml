@@ -221,6 +221,8 @@ spec:
             - grants
             type: object
           status:
+            default:
+              observedGeneration: 0
             description: Observed state of the policy.
             properties:
               conditions:

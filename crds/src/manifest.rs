@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
-    CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
+    CustomResourceDefinition, JSON, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
 use kube::CustomResourceExt;
 use serde_yaml::Value;
@@ -76,11 +76,22 @@ fn to_yaml(crd: &CustomResourceDefinition) -> Result<String, serde_yaml::Error> 
 
 /// Corrects what the derive cannot be told, in every schema of a definition.
 fn as_installed(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
-    crd.spec
-        .versions
-        .iter_mut()
-        .filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut())
-        .for_each(correct);
+    let is_applied_by_users =
+        ["FederatedWorkload", "HostingPolicy"].contains(&crd.spec.names.kind.as_str());
+    let versions = crd.spec.versions.iter_mut();
+    for schema in
+        versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut())
+    {
+        correct(schema);
+        let status = schema
+            .properties
+            .as_mut()
+            .and_then(|fields| fields.get_mut("status"));
+        // kstatus, and with it Flux, counts an object without a status as ready.
+        if let Some(status) = status.filter(|_| is_applied_by_users) {
+            status.default = Some(JSON(serde_json::json!({"observedGeneration": 0})));
+        }
+    }
     crd
 }
 

@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, fs, path::PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use hanse_e2e::{Fleet, MemberPlan, SOON, Workload, await_condition, workspace, yaml};
+use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -24,6 +25,8 @@ const WEB: Workload = Workload {
 struct Case {
     observed: Option<u32>,
     suspend: Option<bool>,
+    /// The `lastTransitionTime` of all conditions. The default is now.
+    since: Option<Timestamp>,
     conditions: Option<Vec<[String; 4]>>,
     health: String,
 }
@@ -42,7 +45,7 @@ fn script<'a>(config_map: &'a Value, kind: &str) -> Result<&'a str> {
 fn object_of(case: &Case) -> Value {
     let status = case.conditions.as_ref().map(|conditions| {
         let conditions = conditions.iter().map(|[kind, status, reason, message]| {
-            json!({"type": kind, "status": status, "reason": reason, "message": message})
+            json!({"type": kind, "status": status, "reason": reason, "message": message, "lastTransitionTime": case.since.unwrap_or_else(Timestamp::now)})
         });
         let conditions: Vec<_> = conditions.collect();
         json!({"observedGeneration": case.observed.unwrap_or(2), "conditions": conditions})

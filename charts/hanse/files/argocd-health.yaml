@@ -21,11 +21,16 @@ data:
       return condition.message
     end
 
-    -- The other conditions describe the version that the federation runs, which is not this object.
-    if is("Synced", "False") then
-      return {status = "Progressing", message = says("Synced")}
+    -- The other conditions describe the version that the federation runs, which is not this object. A sync that waited for ever
+    -- would never get the next commit.
+    local is_other_version = is("Synced", "False")
+    if is_other_version and conditions.Synced.reason ~= "Superseded" then
+      local clock = require("os")
+      local is_overdue = (conditions.Synced.lastTransitionTime or "9") < clock.date("!%Y-%m-%dT%H:%M:%SZ", clock.time() - 5 * 60)
+      return {status = is_overdue and "Degraded" or "Progressing", message = says("Synced")}
     end
-    if conditions.Ready == nil or (status.observedGeneration or 0) < (obj.metadata.generation or 0) then
+    local is_observed = is_other_version or (status.observedGeneration or 0) >= (obj.metadata.generation or 0)
+    if conditions.Ready == nil or not is_observed then
       return {status = "Progressing", message = "waiting for the Hanse operator to observe this generation"}
     end
     -- A failed gate that pauses a rollout sets Stalled too.

@@ -29,8 +29,15 @@ FederatedWorkload:
   - observed: 1
     conditions: [*ready, [Synced, "False", WaitingForHome, not applied yet]]
     health: "Progressing: not applied yet"
+  - observed: 1
+    since: "2026-01-01T00:00:00Z"
+    conditions: [*ready, [Synced, "False", WaitingForHome, not applied yet]]
+    health: "Degraded: not applied yet"
   - conditions: [*starting, *stalled, [Synced, "False", Superseded, a newer version runs]]
-    health: "Progressing: a newer version runs"
+    health: "Degraded: riga refuses"
+  - observed: 1
+    conditions: [[Ready, "True", AllReplicasReady, 3 of 3], [Synced, "False", Superseded, a newer version runs]]
+    health: "Healthy: 3 of 3"
   - suspend: true
     conditions: [[Synced, "False", DeletedElsewhere, deleted in riga]]
     health: "Progressing: deleted in riga"

@@ -112,7 +112,7 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
     let at = at.collect::<Vec<_>>().join(", ");
     let is_ready = facts.is_ready();
     let (reason, message) = readiness(facts, failed.as_ref(), &at);
-    let unplaced = owned.diagnosis.unplaced.is_some();
+    let unplaced = owned.diagnosis.unplaced.is_some() && !owned.diagnosis.is_between_hosts();
     let progressing = !is_ready && failed.is_none() && !unplaced;
     let (settling, where_to) = match &failed {
         _ if is_ready => ("Settled", String::new()),

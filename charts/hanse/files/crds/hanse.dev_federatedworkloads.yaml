@@ -1269,6 +1269,8 @@ spec:
             - message: 'with driver `CloudNativePG` or `consistency: Paused`, `failover.fencing` must be `Sidecar`'
               rule: '!has(self.data) || !has(self.failover) || !has(self.failover.fencing) || self.failover.fencing == ''Sidecar'' || self.data.driver == ''Volumes'' && (!has(self.data.consistency) || self.data.consistency != ''Paused'')'
           status:
+            default:
+              observedGeneration: 0
             description: Observed state of the workload, from the latest scheduling decision and the hosts' latest reports.
             properties:
               conditions:

@@ -118,6 +118,16 @@ pub struct Diagnosis {
     pub generation: Generation,
 }
 
+impl Diagnosis {
+    /// Whether a `Single` only waits for its former host to stop or to hand its data over. Such a wait ends by itself. Leaders of every
+    /// release use these words for it.
+    #[must_use]
+    pub fn is_between_hosts(&self) -> bool {
+        let why = self.unplaced.as_deref();
+        why.is_some_and(|why| why.starts_with("waiting ") || why.contains(" hands its data over"))
+    }
+}
+
 /// The diagnosis of a workload and the findings that apply to it, from a planner's tables.
 pub(crate) fn found<'a>(
     diagnoses: &'a OrdMap<WorkloadKey, Diagnosis>,

@@ -160,6 +160,7 @@ fn a_drill_hands_over_twice_and_its_member_follows_in_between() {
         federation.copy(to, 4);
         assert!(federation.at(second).starts_with(&format!("{from} - ")));
         assert_eq!(federation.at(second), "");
+        assert!(federation.is_between_hosts());
         federation.copy(to, 0);
         assert!(federation.at(second).starts_with(&format!("{to} 1 ")));
         federation.come(&key(), to, PlacementPhase::Ready);

@@ -1,7 +1,7 @@
 //! A drill moves one workload off a member, and back without a further request.
 
 use super::*;
-use crate::rollout::Steering;
+use crate::{rollout::Steering, schedule::eligible::diagnosis::Diagnosis};
 
 impl Federation {
     /// Asks for a drill that ends at second 100.
@@ -14,6 +14,15 @@ impl Federation {
         self.state
             .steer(self.index, &WEB.parse().unwrap(), request)
             .unwrap();
+    }
+
+    pub(super) fn is_between_hosts(&mut self) -> bool {
+        let unplaced = self.unplaced();
+        Diagnosis {
+            unplaced,
+            ..Diagnosis::default()
+        }
+        .is_between_hosts()
     }
 
     fn all_ready(&mut self) -> &mut Self {
@@ -60,4 +69,17 @@ fn a_single_stops_before_each_start_and_stays_away_from_a_member_that_is_drained
     );
     assert!(federation.at(102).starts_with("acme-1 1 "));
     assert_eq!(federation.at(103), "");
+}
+
+#[test]
+fn the_wait_of_a_moving_single_differs_from_the_lack_of_a_host() {
+    let mut federation = Federation::of(&["acme-1", "acme-2"]).with(Mode::Single, None);
+    federation.step();
+    federation.schedule("acme-1", Scheduling::Drained).step();
+    assert!(federation.is_between_hosts());
+    assert!(
+        !federation
+            .schedule("acme-2", Scheduling::Drained)
+            .is_between_hosts()
+    );
 }
