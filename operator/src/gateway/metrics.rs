@@ -1,6 +1,6 @@
 //! The metrics of a gateway.
 
-use prometheus::{IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
 /// The fate of a new connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,10 +42,26 @@ impl Metrics {
         )?;
         registry.register(Box::new(connections.clone()))?;
         registry.register(Box::new(open.clone()))?;
-        Ok(Self { connections, open })
+        let metrics = Self { connections, open };
+        for direction in [Direction::Inbound, Direction::Outbound] {
+            for outcome in [
+                Outcome::Forwarded,
+                Outcome::Denied,
+                Outcome::Unreachable,
+                Outcome::Overloaded,
+            ] {
+                metrics.series(direction, outcome);
+            }
+        }
+        Ok(metrics)
     }
 
     pub(super) fn count(&self, direction: Direction, outcome: Outcome) {
+        self.series(direction, outcome).inc();
+    }
+
+    /// A series starts at zero, because `rate()` does not count the first event of a series that appears with that event.
+    fn series(&self, direction: Direction, outcome: Outcome) -> IntCounter {
         let direction = match direction {
             Direction::Inbound => "inbound",
             Direction::Outbound => "outbound",
@@ -56,8 +72,6 @@ impl Metrics {
             Outcome::Unreachable => "unreachable",
             Outcome::Overloaded => "overloaded",
         };
-        self.connections
-            .with_label_values(&[direction, result])
-            .inc();
+        self.connections.with_label_values(&[direction, result])
     }
 }

@@ -52,6 +52,11 @@ impl NameServer {
             Opts::new("hanse_dns_queries_total", "DNS queries by result."),
             &["result"],
         )?;
+        for result in [
+            "noerror", "nxdomain", "servfail", "refused", "invalid", "dropped",
+        ] {
+            queries.with_label_values(&[result]);
+        }
         registry.register(Box::new(queries.clone()))?;
         Ok(Self {
             catalog,

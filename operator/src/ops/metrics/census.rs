@@ -3,7 +3,7 @@
 use hanse_core::{
     active::Role,
     id::MemberName,
-    slice::{PlacementPhase, Reports, Slice},
+    slice::{HostStanding, OwnedWorkload, PlacementPhase, Reports, Slice},
     state::Lease,
 };
 use prometheus::{
@@ -36,6 +36,8 @@ pub struct Census {
     pub placements: PlacementCounts,
     /// Workloads of this member's owner with fewer placements than they need.
     pub unplaced: u64,
+    /// Workloads of this member's owner with a living host that is not ready, or without such a host.
+    pub unready: u64,
 }
 
 /// Members by the state of their lease.
@@ -90,8 +92,27 @@ impl Census {
                 PlacementCounts::default()
             },
             unplaced: unplaced.count() as u64,
+            unready: slice
+                .workloads
+                .values()
+                .filter(|workload| is_unready(workload))
+                .count() as u64,
         }
     }
+}
+
+fn is_unready(workload: &OwnedWorkload) -> bool {
+    let mut hosts = workload
+        .hosts
+        .values()
+        .filter(|host| host.is_placed() && host.lease_held)
+        .peekable();
+    let is_ready = |host: &HostStanding| {
+        host.report
+            .as_ref()
+            .is_some_and(|report| report.phase == PlacementPhase::Ready)
+    };
+    !workload.removed && (hosts.peek().is_none() || !hosts.all(is_ready))
 }
 
 impl LeaseCounts {
@@ -145,6 +166,7 @@ pub(super) struct Collector {
     members: IntGaugeVec,
     placements: IntGaugeVec,
     unplaced: IntGauge,
+    unready: IntGauge,
 }
 
 impl Collector {
@@ -184,6 +206,10 @@ impl Collector {
                 "hanse_workloads_unplaced",
                 "Workloads of this member's owner that have unscheduled replicas.",
             )?,
+            unready: IntGauge::new(
+                "hanse_workloads_unready",
+                "Workloads of this member's owner that have an unready host, or no host.",
+            )?,
         })
     }
 
@@ -199,6 +225,7 @@ impl Collector {
             members,
             placements,
             unplaced,
+            unready,
         } = census;
         self.attached.set(i64::from(*attached));
         self.contradicted.set(i64::from(*contradicted));
@@ -208,6 +235,7 @@ impl Collector {
         self.term.set(gauge(*term));
         self.voters.set(gauge(*voters));
         self.unplaced.set(gauge(*unplaced));
+        self.unready.set(gauge(*unready));
         for (lease, count) in members.by_label() {
             self.members.with_label_values(&[lease]).set(gauge(count));
         }
@@ -218,7 +246,7 @@ impl Collector {
         }
     }
 
-    fn gauges(&self) -> [&dyn PrometheusCollector; 10] {
+    fn gauges(&self) -> [&dyn PrometheusCollector; 11] {
         [
             &self.attached,
             &self.contradicted,
@@ -230,6 +258,7 @@ impl Collector {
             &self.members,
             &self.placements,
             &self.unplaced,
+            &self.unready,
         ]
     }
 }
