@@ -112,6 +112,16 @@ pub(super) fn service_of(slice: &EndpointSlice) -> Option<&str> {
     label(slice, SERVICE_NAME_LABEL).filter(|_| !leads_to_gateway(slice))
 }
 
+/// Whether a pod is terminating and still serves. kube-proxy uses such pods while a Service has no ready endpoint.
+pub(super) fn has_terminating_pod(slice: &EndpointSlice) -> bool {
+    let mut conditions = slice
+        .endpoints
+        .iter()
+        .filter_map(|endpoint| endpoint.conditions.as_ref());
+    conditions
+        .any(|conditions| conditions.serving == Some(true) && conditions.terminating == Some(true))
+}
+
 /// The ready endpoints of a port. Only the tenant's `pods` count, so that no `EndpointSlice` can aim the gateway at another address.
 pub(super) fn backends(
     slices: &[&EndpointSlice],

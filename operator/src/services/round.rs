@@ -213,7 +213,7 @@ impl<'a> Rounds<'a> {
         Ok(())
     }
 
-    /// The table, and the Services whose ready pods it leaves out because they failed a gate.
+    /// The table, and the Services with local pods that serve although the table leaves them out: these pods failed a gate, or terminate.
     fn table(
         &self,
         namespace: &str,
@@ -238,6 +238,13 @@ impl<'a> Rounds<'a> {
             // Pods that failed a gate are still better than no pods.
             let is_withdrawn = !service.hosts.is_empty()
                 && self.cluster.withdrawn.borrow().contains(&service.workload);
+            // The terminating pod of a `Single` must not keep callers from its successor.
+            if !service.is_single
+                && slices
+                    .is_some_and(|slices| slices.iter().copied().any(objects::has_terminating_pod))
+            {
+                withheld.insert(name.clone());
+            }
             for port in &service.shape.ports {
                 let last =
                     stored.and_then(|it| Some(it.forwards.get(name)?.get(&port.name)?.listen));
