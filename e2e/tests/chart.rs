@@ -60,8 +60,8 @@ const OBJECTS_OF_A_FOUNDER: [&str; 24] = [
 ];
 
 /// The environment of a founder's container with `ci/found-values.yaml`, without variables that have `valueFrom`.
-const SETTINGS_OF_A_FOUNDER: [(&str, &str); 26] = [
-    ("HANSE_ADMIN_LISTEN", "0.0.0.0:7444"),
+const SETTINGS_OF_A_FOUNDER: [(&str, &str); 27] = [
+    ("HANSE_ADMIN_LISTEN", "[::]:7444"),
     ("HANSE_CAPACITY", "Measured"),
     ("HANSE_DATA_DIR", "/var/lib/hanse"),
     ("HANSE_DNS_EXTERNAL_ZONES", "acme.example"),
@@ -91,7 +91,7 @@ const SETTINGS_OF_A_FOUNDER: [(&str, &str); 26] = [
     ("HANSE_NAME", "acme-eu-1"),
     ("HANSE_OWNER", "acme"),
     ("HANSE_PEER_ADDRESS", "hanse.acme.example:7443"),
-    ("HANSE_PEER_LISTEN", "0.0.0.0:7443"),
+    ("HANSE_PEER_LISTEN", "[::]:7443"),
     ("HANSE_PROVIDER", "hetzner"),
     ("HANSE_REGION", "fsn1"),
     ("HANSE_SHARED_NAME", "hanse-member"),

@@ -116,7 +116,7 @@ pub struct RunArguments {
     #[arg(long, env = "HANSE_OPERATOR_NAME")]
     pub operator_name: Option<String>,
     /// Listen address for connections from other operators
-    #[arg(long, env = "HANSE_PEER_LISTEN", default_value = "0.0.0.0:7443")]
+    #[arg(long, env = "HANSE_PEER_LISTEN", default_value = "[::]:7443")]
     pub peer_listen: String,
     /// HOST:PORT advertised to other operators; if unset, the member only connects outbound and never votes
     #[arg(long, env = "HANSE_PEER_ADDRESS")]
@@ -125,7 +125,7 @@ pub struct RunArguments {
     #[arg(long, env = "HANSE_PEER_VIA", value_delimiter = ',', value_parser = pair)]
     pub peer_via: Vec<(String, String)>,
     /// Listen address for /healthz, /readyz and /metrics
-    #[arg(long, env = "HANSE_ADMIN_LISTEN", default_value = "0.0.0.0:7444")]
+    #[arg(long, env = "HANSE_ADMIN_LISTEN", default_value = "[::]:7444")]
     pub admin_listen: String,
     /// Found a federation if the data directory is empty
     #[arg(long, env = "HANSE_FOUND", conflicts_with_all = ["invitation", "invitation_file"])]

@@ -24,7 +24,7 @@
       fieldPath: metadata.name
 {{- end }}
 - name: HANSE_ADMIN_LISTEN
-  value: 0.0.0.0:7444
+  value: "[::]:7444"
 {{- with .Values.member.provider }}
 - name: HANSE_PROVIDER
   value: {{ . | quote }}
@@ -151,7 +151,7 @@
 {{/* What only the operator with the ledger is told: how others reach it, and how it enters a federation. */}}
 {{- define "hanse.voterEnv" -}}
 - name: HANSE_PEER_LISTEN
-  value: 0.0.0.0:7443
+  value: "[::]:7443"
 {{- with .Values.peer.address }}
 - name: HANSE_PEER_ADDRESS
   value: {{ . | quote }}

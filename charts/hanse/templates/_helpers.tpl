@@ -111,3 +111,17 @@ runbook_url: {{ printf "%s/%s.md" (trimSuffix "/" $base) (index . 1) }}
 runbook: {{ printf "docs/runbooks/%s.md" (index . 1) }}
 {{- end }}
 {{- end }}
+
+{{/* Not empty on OpenShift, whose admission gives each pod a user from the range of its namespace. */}}
+{{- define "hanse.assignsUsers" -}}
+{{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}true{{ end }}
+{{- end }}
+
+{{/* A mesh's proxy would hide the address of a caller, and refuse the peers of other clusters. `podLabels` and `podAnnotations` win. */}}
+{{- define "hanse.podLabels" -}}
+{{- toYaml (merge (dict) (.Values.podLabels | default dict) (dict "sidecar.istio.io/inject" "false" "istio.io/dataplane-mode" "none")) }}
+{{- end }}
+
+{{- define "hanse.podAnnotations" -}}
+{{- toYaml (merge (dict) (.Values.podAnnotations | default dict) (dict "linkerd.io/inject" "disabled")) }}
+{{- end }}

@@ -10,14 +10,10 @@ metadata:
     {{- include "hanse.labels" . | nindent 4 }}
     {{- end }}
     hanse.dev/operator: {{ include "hanse.fullname" . }}
-    {{- with .Values.podLabels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "hanse.podLabels" . | nindent 4 }}
   annotations:
     kubectl.kubernetes.io/default-container: operator
-    {{- with .Values.podAnnotations }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "hanse.podAnnotations" . | nindent 4 }}
 spec:
   serviceAccountName: {{ include "hanse.serviceAccountName" . }}
   # For the Service `hanse-peer`, Kubernetes would set variables such as HANSE_PEER_PORT. They look like settings of
@@ -33,9 +29,11 @@ spec:
   {{- end }}
   securityContext:
     runAsNonRoot: true
+    {{- if not (include "hanse.assignsUsers" .) }}
     runAsUser: 65532
     runAsGroup: 65532
     fsGroup: 65532
+    {{- end }}
     fsGroupChangePolicy: OnRootMismatch
     seccompProfile:
       type: RuntimeDefault

@@ -25,13 +25,9 @@ spec:
         app.kubernetes.io/name: {{ include "hanse.name" . }}-gateway
         app.kubernetes.io/instance: {{ .Release.Name }}
         hanse.dev/gateway: {{ $name }}
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-      {{- with .Values.podAnnotations }}
+        {{- include "hanse.podLabels" . | nindent 8 }}
       annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- include "hanse.podAnnotations" . | nindent 8 }}
     spec:
       serviceAccountName: {{ $name }}
       enableServiceLinks: false
@@ -46,8 +42,10 @@ spec:
       {{- end }}
       securityContext:
         runAsNonRoot: true
+        {{- if not (include "hanse.assignsUsers" .) }}
         runAsUser: 65532
         runAsGroup: 65532
+        {{- end }}
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: gateway

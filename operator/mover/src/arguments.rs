@@ -67,7 +67,7 @@ pub struct Arguments {
         long,
         env = "HANSE_MOVER_LISTEN",
         value_name = "ADDRESS",
-        default_value = "0.0.0.0:7446"
+        default_value = "[::]:7446"
     )]
     pub listen: SocketAddr,
     /// The address of the status endpoints.
@@ -75,7 +75,7 @@ pub struct Arguments {
         long,
         env = "HANSE_MOVER_STATUS_LISTEN",
         value_name = "ADDRESS",
-        default_value = "0.0.0.0:7447"
+        default_value = "[::]:7447"
     )]
     pub status_listen: SocketAddr,
 }

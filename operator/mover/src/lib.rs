@@ -26,6 +26,7 @@ mod gaps;
 mod handshake;
 mod identity;
 mod link;
+pub mod listen;
 mod local;
 mod mode;
 mod moment;
@@ -87,8 +88,8 @@ use crate::{
 /// It handles no signals. The caller may exit the process at any moment: the next start finishes an interrupted restore.
 pub fn run(arguments: Arguments) -> Result<()> {
     let address = arguments.status_listen;
-    let listener =
-        TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))?;
+    let listener = TcpListener::bind(listen::available(address))
+        .with_context(|| format!("cannot listen on {address}"))?;
     run_with(arguments, listener)
 }
 

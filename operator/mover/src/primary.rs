@@ -74,8 +74,8 @@ impl Primary {
         });
         // A pause names the cause if the files are missing.
         _ = pause::prepare(&served.paths.store);
-        let listener =
-            TcpListener::bind(listen).with_context(|| format!("cannot listen on {listen}"))?;
+        let listener = TcpListener::bind(crate::listen::available(listen))
+            .with_context(|| format!("cannot listen on {listen}"))?;
         let primary = Self {
             address: listener.local_addr()?,
             served: served.clone(),

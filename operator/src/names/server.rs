@@ -85,6 +85,7 @@ impl NameServer {
     }
 
     async fn serve(&self, address: SocketAddr, stop: CancellationToken) -> io::Result<()> {
+        let address = hanse_mover::listen::available(address);
         let (udp, tcp) = (
             UdpSocket::bind(address).await?,
             TcpListener::bind(address).await?,

@@ -52,7 +52,11 @@ pub struct TcpNetwork {
 impl Network for TcpNetwork {
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         async move {
-            let listener: Box<dyn Listener> = Box::new(TcpListener::bind(address).await?);
+            let available = address
+                .parse()
+                .map(|wanted| hanse_mover::listen::available(wanted).to_string());
+            let listener: Box<dyn Listener> =
+                Box::new(TcpListener::bind(available.as_deref().unwrap_or(address)).await?);
             Ok(listener)
         }
         .boxed()

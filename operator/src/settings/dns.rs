@@ -30,7 +30,7 @@ pub struct DnsArguments {
     #[arg(
         long = "dns-listen",
         env = "HANSE_DNS_LISTEN",
-        default_value = "0.0.0.0:7453"
+        default_value = "[::]:7453"
     )]
     listen: SocketAddr,
     /// The NS records of the zones. Defaults to MEMBER.hanse-ns.PARENT for each member that serves a zone

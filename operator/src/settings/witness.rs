@@ -40,7 +40,7 @@ pub struct WitnessArguments {
     #[arg(long, default_value = "")]
     provider: String,
     /// Listen address for connections from other members
-    #[arg(long, default_value = "0.0.0.0:7443")]
+    #[arg(long, default_value = "[::]:7443")]
     peer_listen: String,
     /// Listen address for /healthz, /readyz and /metrics
     #[arg(long, default_value = "127.0.0.1:7444")]

@@ -39,7 +39,9 @@ spec:
         limits: {memory: 64Mi}
       securityContext:
         runAsNonRoot: true
+        {{- if not (include "hanse.assignsUsers" .) }}
         runAsUser: 65532
+        {{- end }}
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
         capabilities: {drop: [ALL]}

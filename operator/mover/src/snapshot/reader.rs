@@ -48,8 +48,8 @@ pub(crate) struct Outcome {
 
 /// Serves the primary with the volumes of a snapshot. It blocks, and returns only if it cannot listen.
 pub fn read_snapshot(paths: Paths, listen: SocketAddr) -> Result<()> {
-    let listener =
-        TcpListener::bind(listen).with_context(|| format!("cannot listen on {listen}"))?;
+    let listener = TcpListener::bind(crate::listen::available(listen))
+        .with_context(|| format!("cannot listen on {listen}"))?;
     serve(paths, &listener);
     Ok(())
 }

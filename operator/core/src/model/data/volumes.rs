@@ -258,14 +258,18 @@ fn mover(site: &Site<'_>, claims: &[Claim<'_>]) -> Value {
     let (name, labels) = endpoint(site.spec, site.key);
     let annotations = json!({WAVE_ANNOTATION: MOVER_WAVE.to_string(), STOP_ANNOTATION: "None"});
     // A new circle means a new password, which a running pod would get a minute late.
-    let circle = json!({"hanse.dev/circle": site.spec.sealed.as_ref().map(|it| it.circle.to_string()).unwrap_or_default()});
+    let mut pod_annotations = json!({"hanse.dev/circle": site.spec.sealed.as_ref().map(|it| it.circle.to_string()).unwrap_or_default()});
     let mut pod_labels = labels.clone();
     pod_labels[DATA_NODE_LABEL] = json!(site.key.id());
+    // A mesh's proxy would refuse the operator's polls and the gateway's connections.
+    pod_labels["sidecar.istio.io/inject"] = json!("false");
+    pod_labels["istio.io/dataplane-mode"] = json!("none");
+    pod_annotations["linkerd.io/inject"] = json!("disabled");
     json!({
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name, "annotations": annotations},
         "spec": {
             "replicas": u8::from(site.role != Role::Diverged), "strategy": {"type": "Recreate"}, "selector": {"matchLabels": labels},
-            "template": {"metadata": {"labels": pod_labels, "annotations": circle}, "spec": mover_pod(site, claims)},
+            "template": {"metadata": {"labels": pod_labels, "annotations": pod_annotations}, "spec": mover_pod(site, claims)},
         },
     })
 }
