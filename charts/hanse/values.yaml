@@ -180,6 +180,8 @@ dns:
   rateLimit: 1000
   # Private CIDRs that workload probes may connect to from this cluster.
   probeNetworks: []
+  # The public addresses of this cluster's load balancers behind NAT, each as PRIVATE=PUBLIC: [10.0.0.5=203.0.113.7].
+  publicAddresses: []
   service:
     type: LoadBalancer
     loadBalancerClass: ""

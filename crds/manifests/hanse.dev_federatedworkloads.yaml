@@ -1184,7 +1184,7 @@ spec:
                       description: Health probe that the name servers run against each address. A failing address is removed from their answers.
                       properties:
                         path:
-                          description: The path of an HTTP GET, which passes with a status below 400. Without it, a TCP connection passes.
+                          description: The path of a GET by HTTP or HTTPS, whichever the port speaks, which passes with a status below 400. Without it, a TCP connection passes.
                           maxLength: 256
                           type: string
                         port:
@@ -1200,10 +1200,10 @@ spec:
                       description: The object in `manifests` whose external addresses the name resolves to.
                       properties:
                         kind:
-                          description: '`Service`, `Ingress` or `Gateway`.'
+                          description: '`Service`, `Ingress`, `Gateway`, or `HTTPRoute` for the addresses of the Gateways that have accepted that route.'
                           maxLength: 63
                           minLength: 1
-                          pattern: ^(Service|Ingress|Gateway)$
+                          pattern: ^(Service|Ingress|Gateway|HTTPRoute)$
                           type: string
                         name:
                           description: The name of the object.

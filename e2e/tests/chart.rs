@@ -66,6 +66,7 @@ const SETTINGS_OF_A_FOUNDER: [(&str, &str); 27] = [
     ("HANSE_DATA_DIR", "/var/lib/hanse"),
     ("HANSE_DNS_EXTERNAL_ZONES", "acme.example"),
     ("HANSE_DNS_PROBE_NETWORKS", "10.0.0.0/8"),
+    ("HANSE_DNS_PUBLIC_ADDRESSES", "10.0.0.5=203.0.113.7"),
     ("HANSE_DNS_RATE_LIMIT", "1000"),
     (
         "HANSE_DNS_ZONES",

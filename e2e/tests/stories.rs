@@ -56,6 +56,8 @@ mod meters;
 mod modes;
 #[path = "monitoring.rs"]
 mod monitoring;
+#[path = "names.rs"]
+mod names;
 #[path = "nodes.rs"]
 mod nodes;
 #[path = "operators.rs"]

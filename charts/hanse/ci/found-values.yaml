@@ -19,5 +19,5 @@ podAnnotations: {example.com/team: platform}
 priorityClassName: system-cluster-critical
 tolerations: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
 timings: {lease: 6s, heartbeat: 2s}
-dns: {zones: [apps.acme.example, apps.beta.example=beta], externalZones: [acme.example], probeNetworks: [10.0.0.0/8]}
+dns: {zones: [apps.acme.example, apps.beta.example=beta], externalZones: [acme.example], probeNetworks: [10.0.0.0/8], publicAddresses: [10.0.0.5=203.0.113.7]}
 gateway: {enabled: true, address: "gateway.acme.example:7445"}

@@ -123,6 +123,10 @@
 - name: HANSE_DNS_NAME_SERVERS
   value: {{ join "," . | quote }}
 {{- end }}
+{{- with (.Values.dns).publicAddresses }}
+- name: HANSE_DNS_PUBLIC_ADDRESSES
+  value: {{ join "," . | quote }}
+{{- end }}
 {{- with (.Values.dns).probeNetworks }}
 - name: HANSE_DNS_PROBE_NETWORKS
   value: {{ join "," . | quote }}

@@ -82,6 +82,10 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [list]
+  # The addresses of a shared Gateway that has accepted a workload's HTTPRoute.
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gateways]
+    verbs: [get]
   # Why a pod is not created.
   - apiGroups: [""]
     resources: [events]

@@ -34,10 +34,10 @@ pub struct TrafficRoute {
 /// An object in `manifests`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 pub struct TrafficTarget {
-    /// `Service`, `Ingress` or `Gateway`.
+    /// `Service`, `Ingress`, `Gateway`, or `HTTPRoute` for the addresses of the Gateways that have accepted that route.
     #[schemars(
         length(min = 1, max = 63),
-        regex(pattern = "^(Service|Ingress|Gateway)$")
+        regex(pattern = "^(Service|Ingress|Gateway|HTTPRoute)$")
     )]
     pub kind: String,
     /// The name of the object.
@@ -63,7 +63,7 @@ pub struct TrafficProbe {
     /// The port of the load balancer.
     #[schemars(range(min = 1, max = 65_535))]
     pub port: i32,
-    /// The path of an HTTP GET, which passes with a status below 400. Without it, a TCP connection passes.
+    /// The path of a GET by HTTP or HTTPS, whichever the port speaks, which passes with a status below 400. Without it, a TCP connection passes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub path: Option<String>,

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    net::IpAddr,
 };
 
 use hanse_core::{
@@ -47,6 +48,8 @@ pub struct Cluster {
     pub(crate) unreachable: watch::Sender<BTreeMap<WorkloadKey, String>>,
     /// The workloads whose revision has failed a gate here. The gateway declines their callers.
     pub(crate) withdrawn: watch::Sender<BTreeSet<WorkloadKey>>,
+    /// The public address of each load balancer behind NAT, by its private address.
+    pub(crate) public_addresses: BTreeMap<IpAddr, IpAddr>,
     /// The Prometheus for the gates of rollouts.
     pub(crate) prometheus: Option<reqwest::Url>,
 }

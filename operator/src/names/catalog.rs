@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use hanse_core::{traffic::Directory, zone::Zones};
+use hanse_core::{
+    traffic::{Directory, Listing},
+    zone::Zones,
+};
 use tokio::time::Instant;
 
 /// The zones at one moment.
@@ -12,8 +15,8 @@ pub(crate) struct Catalog {
     pub(super) directory: Directory,
     /// The NS records of each zone whose names the leader sends.
     pub(super) name_servers: BTreeMap<String, Vec<String>>,
-    /// Whether every name that the leader sent is verified. Otherwise a missing name may exist.
-    pub(super) is_complete: bool,
+    /// The names that the leader has sent for new workloads, and that are not certified yet.
+    pub(super) uncertified: Directory,
     /// The height of the ledger, modulo 2³².
     pub(super) serial: u32,
     /// The end of this member's lease.
@@ -27,5 +30,25 @@ impl Catalog {
             zones,
             ..Self::default()
         }
+    }
+
+    /// Whether the answer for `name` may change with the certificate of another name.
+    pub(super) fn is_unsure_of(&self, name: &str, zone: &str) -> bool {
+        let known = self.directory.find(name, zone);
+        match self.uncertified.find(name, zone) {
+            Listing::Host(_) | Listing::Alias(_) => true,
+            Listing::Empty => known != Listing::Empty,
+            Listing::Missing => false,
+        }
+    }
+
+    /// Whether all names in `zone` are certified.
+    pub(super) fn is_complete(&self, zone: &str) -> bool {
+        let mut entries = self.uncertified.entries();
+        !entries.any(|entry| {
+            self.zones
+                .enclosing(&entry.route.host)
+                .is_some_and(|(name, _)| name == zone)
+        })
     }
 }

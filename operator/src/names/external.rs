@@ -41,7 +41,7 @@ pub(crate) async fn keep_dns_endpoints(
         for zone in catalog
             .name_servers
             .keys()
-            .filter(|it| catalog.is_complete && catalog.zones.0[*it].external)
+            .filter(|zone| catalog.zones.0[*zone].external && catalog.is_complete(zone))
         {
             let is_inside = |it: &&Arc<Entry>| {
                 catalog

@@ -16,7 +16,7 @@ use hanse_core::{
     per_host::changed_keys,
     slice::Slice,
     statement::Statement,
-    traffic::{Entry, Routed},
+    traffic::{Claim, Entry, Routed},
 };
 use imbl::OrdMap;
 use tokio::{sync::watch, time::sleep};
@@ -43,6 +43,7 @@ pub(crate) async fn follow(
         catalog: Catalog::unloaded(settings.dns.zones.clone()),
         told: OrdMap::new(),
         believed: BTreeMap::new(),
+        doubted: BTreeMap::new(),
         asked: BTreeSet::new(),
         requests: FuturesUnordered::new(),
     };
@@ -61,6 +62,8 @@ struct Follower<'a> {
     /// The rows of the last slice.
     told: OrdMap<WorkloadKey, Arc<Routed>>,
     believed: BTreeMap<WorkloadKey, Routed>,
+    /// The claims of the told rows that are not believed.
+    doubted: BTreeMap<WorkloadKey, Claim>,
     /// The workloads with an open request for certificates. No other change waits for these.
     asked: BTreeSet<WorkloadKey>,
     requests: FuturesUnordered<BoxFuture<'a, (WorkloadKey, Vec<Statement>)>>,
@@ -88,7 +91,6 @@ impl Follower<'_> {
                 },
                 Ok(()) = standing.changed() => {}
             }
-            self.catalog.is_complete = self.believed.len() == self.told.len();
             self.catalog.lease_ends = standing.borrow_and_update().lease_ends;
             published.send_replace(self.catalog.clone().into());
         }
@@ -118,7 +120,36 @@ impl Follower<'_> {
             self.requests
                 .push(certify(self.uplink, key.clone(), check.missing).boxed());
         }
+        let told = self.told.get(key).filter(|_| row.is_none());
+        self.doubt(key, told.map(|told| told.claim.clone()));
         self.list(key.clone(), row);
+    }
+
+    /// Replaces the uncertified names of one workload.
+    fn doubt(&mut self, key: &WorkloadKey, claim: Option<Claim>) {
+        let names = &mut self.catalog.uncertified;
+        if let Some(old) = self.doubted.remove(key) {
+            for route in &old.routes {
+                names.remove(old.born, key, &route.host);
+            }
+        }
+        let Some(claim) = claim else { return };
+        for route in claim
+            .routes
+            .iter()
+            .filter(|route| self.settings.dns.zones.serve(&key.owner, &route.host))
+        {
+            names.insert(
+                claim.born,
+                key,
+                Entry {
+                    route: route.clone(),
+                    needs_lease: false,
+                    endpoints: Vec::new(),
+                },
+            );
+        }
+        self.doubted.insert(key.clone(), claim);
     }
 
     /// Replaces the entries of one workload.

@@ -14,13 +14,14 @@ use hanse_core::{
     workload::{Route, RouteProbe},
 };
 use parking_lot::Mutex;
-use reqwest::{header::HOST, redirect::Policy};
+use reqwest::{StatusCode, header::HOST, redirect::Policy};
+use socket2::{Domain, Socket, Type};
 use tokio::{
     net::TcpStream,
     sync::Notify,
     time::{sleep, timeout},
 };
-use tracing::{info, warn};
+use tracing::info;
 
 use crate::{environment::http_builder, settings::Settings};
 
@@ -48,18 +49,52 @@ impl Target {
         })
     }
 
-    async fn answers(&self, http: &reqwest::Client) -> bool {
+    /// An address that this cluster has no route to passes, as an IPv6 address does in a cluster without IPv6.
+    async fn answers(&self) -> bool {
         let socket = SocketAddr::new(self.address, self.probe.port);
-        match &self.probe.path {
-            None => TcpStream::connect(socket).await.is_ok(),
-            Some(path) => http
-                .get(format!("http://{socket}{path}"))
-                .header(HOST, &self.host)
-                .send()
-                .await
-                .is_ok_and(|it| it.status().as_u16() < 400),
+        if !has_route(socket) {
+            return true;
         }
+        let Some(path) = &self.probe.path else {
+            return TcpStream::connect(socket).await.is_ok();
+        };
+        // A port speaks one of the two schemes, and answers the other scheme with an error or with status 400.
+        let schemes = if self.probe.port == 443 {
+            ["https", "http"]
+        } else {
+            ["http", "https"]
+        };
+        for scheme in schemes {
+            match self.status(scheme, path).await {
+                Ok(StatusCode::BAD_REQUEST) | Err(_) => {}
+                Ok(status) => return status.as_u16() < 400,
+            }
+        }
+        false
     }
+
+    /// Like a kubelet's probe, it does not verify the certificate, whose issuer may be private.
+    async fn status(&self, scheme: &str, path: &str) -> reqwest::Result<StatusCode> {
+        let (host, port) = (&self.host, self.probe.port);
+        let client = http_builder()
+            .redirect(Policy::none())
+            .no_proxy()
+            .user_agent("hanse-probe")
+            .tls_certs_only([])
+            .tls_danger_accept_invalid_certs(true)
+            .resolve(host, SocketAddr::new(self.address, port))
+            .build()?;
+        let request = client
+            .get(format!("{scheme}://{host}:{port}{path}"))
+            .header(HOST, host);
+        Ok(request.send().await?.status())
+    }
+}
+
+/// Connecting a UDP socket looks the route up, and sends nothing.
+fn has_route(to: SocketAddr) -> bool {
+    let socket = Socket::new(Domain::for_address(to), Type::DGRAM, None);
+    socket.is_ok_and(|socket| socket.connect(&to.into()).is_ok())
 }
 
 pub(super) struct Probes<'a> {
@@ -127,21 +162,9 @@ impl<'a> Probes<'a> {
 
     /// Probes for ever.
     pub(super) async fn run(&self) {
-        let builder = http_builder()
-            .redirect(Policy::none())
-            .no_proxy()
-            .pool_max_idle_per_host(0)
-            .user_agent("hanse-probe");
-        let Ok(http) = &builder
-            .tls_certs_only([])
-            .build()
-            .inspect_err(|error| warn!(%error, "cannot probe; all addresses pass"))
-        else {
-            return std::future::pending().await;
-        };
         loop {
             let probe = |(key, target): (WorkloadKey, Target)| async move {
-                let passed = timeout(TIMEOUT, target.answers(http)).await == Ok(true);
+                let passed = timeout(TIMEOUT, target.answers()).await == Ok(true);
                 self.note(key, &target, passed);
             };
             stream::iter(self.targets())
@@ -174,6 +197,70 @@ impl<'a> Probes<'a> {
             info!(host = target.host, address = %target.address, passed, "the result of a probe changed");
             self.changed.lock().insert(key);
             self.wake.notify_one();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use rustls::{ServerConfig, pki_types::PrivateKeyDer};
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::TcpListener,
+    };
+    use tokio_rustls::TlsAcceptor;
+
+    use super::*;
+
+    /// Answers 200 for the server name `shop.example`, and 404 for other names, as an ingress controller does.
+    async fn serve_https(listener: TcpListener) {
+        let made = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).unwrap();
+        let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
+        let builder =
+            ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+        let builder = builder
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth();
+        let acceptor = TlsAcceptor::from(Arc::new(
+            builder
+                .with_single_cert(vec![made.cert.der().clone()], key)
+                .unwrap(),
+        ));
+        loop {
+            let Ok(mut stream) = acceptor.accept(listener.accept().await.unwrap().0).await else {
+                continue;
+            };
+            let status = if stream.get_ref().1.server_name() == Some("shop.example") {
+                200
+            } else {
+                404
+            };
+            assert!(stream.read(&mut [0; 1_024]).await.unwrap() > 0);
+            let response = format!("HTTP/1.1 {status} \r\ncontent-length: 0\r\n\r\n");
+            stream.write_all(response.as_bytes()).await.unwrap();
+            _ = stream.shutdown().await;
+        }
+    }
+
+    #[tokio::test]
+    async fn a_port_with_tls_is_probed_by_https_with_the_host_name() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let socket = listener.local_addr().unwrap();
+        let _server = tokio::spawn(serve_https(listener));
+        for (host, passes) in [("shop.example", true), ("blog.example", false)] {
+            let probe = RouteProbe {
+                port: socket.port(),
+                path: Some("/healthz".to_owned()),
+            };
+            let target = Target {
+                address: socket.ip(),
+                host: host.to_owned(),
+                probe,
+            };
+            assert_eq!(target.answers().await, passes, "{host}");
         }
     }
 }

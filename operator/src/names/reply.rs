@@ -17,6 +17,9 @@ pub(super) const MAX_PAYLOAD: u16 = 1_232;
 
 const NS_TTL: u32 = 300;
 
+/// The longest chain of aliases in one answer.
+const MAX_ALIASES: usize = 4;
+
 /// The inputs of a reply.
 pub(super) struct Responder<'a> {
     pub(super) catalog: &'a Catalog,
@@ -30,16 +33,19 @@ impl Responder<'_> {
         let header = Header::from_bytes(packet)
             .ok()
             .filter(|it| it.message_type == MessageType::Query)?;
-        let mut reply = Message::error_msg(header.id, header.op_code, ResponseCode::FormErr);
+        let unreadable = match header.op_code {
+            OpCode::Query => ResponseCode::FormErr,
+            _ => ResponseCode::NotImp,
+        };
+        let mut reply = Message::error_msg(header.id, header.op_code, unreadable);
         // The parser allocates by these counts.
         let counts = header.counts;
-        let is_plain = counts.queries == 1
-            && counts
-                .answers
-                .max(counts.authorities)
-                .max(counts.additionals)
-                <= 2;
-        let Some(Ok(request)) = is_plain.then(|| Message::from_vec(packet)) else {
+        let most = counts
+            .queries
+            .max(counts.answers)
+            .max(counts.authorities)
+            .max(counts.additionals);
+        let Some(Ok(request)) = (most <= 2).then(|| Message::from_vec(packet)) else {
             return Some((reply, 512));
         };
         reply.metadata.recursion_desired = header.recursion_desired;
@@ -50,14 +56,20 @@ impl Responder<'_> {
                 .set_max_payload(MAX_PAYLOAD)
                 .set_dnssec_ok(theirs.flags().dnssec_ok);
         }
+        let [query] = &request.queries[..] else {
+            return Some((reply, 512));
+        };
         let code = if header.op_code != OpCode::Query {
             ResponseCode::NotImp
         } else if request.version() > 0 {
             ResponseCode::BADVERS
         } else {
-            self.answer(request.queries.first()?, &mut reply)
+            self.answer(query, &mut reply)
                 .unwrap_or(ResponseCode::ServFail)
         };
+        if code == ResponseCode::ServFail {
+            reply.answers.clear();
+        }
         reply.metadata.response_code = code;
         reply.metadata.authoritative =
             matches!(code, ResponseCode::NoError | ResponseCode::NXDomain);
@@ -82,9 +94,14 @@ impl Responder<'_> {
         let servers = self.catalog.name_servers.get(zone)?;
         let record = |ttl, data| Record::from_rdata(query.name.clone(), ttl, data);
         let mut code = ResponseCode::NoError;
-        match (self.catalog.directory.find(&name, zone), asked) {
-            (_, RecordType::SOA) if name == *zone => reply.answers.push(self.soa(zone, servers)?),
-            (_, RecordType::NS) if name == *zone => {
+        let aliases = reply.answers.len();
+        let listing = self.catalog.directory.find(&name, zone);
+        let is_apex = name == *zone;
+        match (listing, asked) {
+            (_, RecordType::SOA) | (Listing::Empty, RecordType::ANY) if is_apex => {
+                reply.answers.push(self.soa(zone, servers)?);
+            }
+            (_, RecordType::NS) if is_apex => {
                 reply.answers.extend(
                     servers
                         .iter()
@@ -92,31 +109,50 @@ impl Responder<'_> {
                         .map(|it| record(NS_TTL, RData::NS(NS(it)))),
                 );
             }
-            (Listing::Host(entry), _) if !self.catalog.is_complete && entry.route.host != name => {
+            (Listing::Host(entry), _)
+                if entry.route.host != name && self.catalog.is_unsure_of(&name, zone) =>
+            {
                 return None;
             }
-            (Listing::Empty, _) if !self.catalog.is_complete => return None,
             (Listing::Host(entry), RecordType::A | RecordType::AAAA | RecordType::ANY) => {
                 if entry.endpoints.is_empty() || entry.needs_lease && !self.holds_lease {
                     return None;
                 }
-                let addresses = entry.addresses(asked == RecordType::AAAA, self.random);
+                let mut addresses = entry.addresses(asked == RecordType::AAAA, self.random);
+                if asked == RecordType::ANY && addresses.is_empty() {
+                    addresses = entry.addresses(true, self.random);
+                }
                 reply.answers.extend(
                     addresses
                         .into_iter()
                         .map(|it| record(entry.route.ttl_seconds(), it.into())),
                 );
             }
-            (Listing::Alias(target), _) => reply
-                .answers
-                .push(record(DEFAULT_TTL, RData::CNAME(CNAME(absolute(target)?)))),
-            (Listing::Missing, _) if !(self.catalog.is_complete && self.holds_lease) => {
+            (Listing::Alias(target), _) => {
+                let target = absolute(target)?;
+                reply
+                    .answers
+                    .push(record(DEFAULT_TTL, RData::CNAME(CNAME(target.clone()))));
+                let is_inside = self
+                    .catalog
+                    .zones
+                    .enclosing(&text_of(&target))
+                    .is_some_and(|(other, _)| other == zone);
+                let follows = !matches!(asked, RecordType::CNAME | RecordType::ANY)
+                    && reply.answers.len() < MAX_ALIASES;
+                if is_inside && follows {
+                    return self.answer(&Query::query(target, asked), reply);
+                }
+                return Some(code);
+            }
+            (Listing::Empty | Listing::Missing, _) if self.catalog.is_unsure_of(&name, zone) => {
                 return None;
             }
+            (Listing::Missing, _) if !self.holds_lease => return None,
             (Listing::Missing, _) => code = ResponseCode::NXDomain,
             (Listing::Host(_) | Listing::Empty, _) => {}
         }
-        if reply.answers.is_empty() {
+        if reply.answers.len() == aliases {
             reply.authorities.push(self.soa(zone, servers)?);
         }
         Some(code)
@@ -163,7 +199,7 @@ fn text_of(name: &Name) -> String {
 mod tests {
     use hanse_core::{
         id::Generation,
-        traffic::{Endpoint, Entry},
+        traffic::{Directory, Endpoint, Entry},
     };
     use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
     use serde_json::{from_value, json};
@@ -180,7 +216,6 @@ mod tests {
         catalog
             .name_servers
             .insert("apps.example".into(), vec!["ns.example".into()]);
-        catalog.is_complete = true;
         for (host, needs_lease) in [("shop.eu.apps.example", false), ("db.apps.example", true)] {
             let route = from_value(json!({"host": host, "to": {"kind": "Service", "name": "web"}, "acmeChallenge": "_shop.acme.example"})).unwrap();
             let endpoints = vec![Endpoint {
@@ -249,6 +284,130 @@ mod tests {
                 "{name} {asked}"
             );
             assert_eq!(reply.queries[0].name.to_ascii(), format!("{name}."));
+        }
+    }
+
+    fn list(directory: &mut Directory, host: &str, address: &str, alias: Option<&str>) {
+        let route = from_value(
+            json!({"host": host, "to": {"kind": "Service", "name": "web"}, "acmeChallenge": alias}),
+        )
+        .unwrap();
+        let endpoints = vec![Endpoint {
+            addresses: [address.parse().unwrap()].into(),
+            ready: 1,
+        }];
+        directory.insert(
+            Generation(2),
+            &"acme/shop/other".parse().unwrap(),
+            Entry {
+                route,
+                needs_lease: false,
+                endpoints,
+            },
+        );
+    }
+
+    /// The code and the types of the answers.
+    fn outcome(catalog: &Catalog, name: &str, asked: RecordType) -> String {
+        let responder = Responder {
+            catalog,
+            holds_lease: true,
+            random: 0,
+        };
+        let (reply, _) = responder
+            .reply(&query(name, asked).to_vec().unwrap())
+            .unwrap();
+        let types: Vec<_> = reply.answers.iter().map(Record::record_type).collect();
+        format!("{:?} {types:?}", reply.response_code)
+    }
+
+    #[test]
+    fn an_uncertified_name_fails_only_the_answers_that_it_would_change() {
+        let mut catalog = catalog();
+        list(
+            &mut catalog.directory,
+            "*.cafe.apps.example",
+            "192.0.2.2",
+            None,
+        );
+        list(
+            &mut catalog.uncertified,
+            "new.apps.example",
+            "192.0.2.3",
+            None,
+        );
+        list(
+            &mut catalog.uncertified,
+            "x.vip.cafe.apps.example",
+            "192.0.2.3",
+            None,
+        );
+        for (name, expected) in [
+            ("any.cafe.apps.example", "NoError [A]"),
+            ("cafe.apps.example", "NoError []"),
+            ("us.apps.example", "NXDomain []"),
+            ("new.apps.example", "ServFail []"),
+            ("x.vip.cafe.apps.example", "ServFail []"),
+        ] {
+            assert_eq!(outcome(&catalog, name, RecordType::A), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn any_finds_a_record_and_aliases_are_followed_inside_the_zone() {
+        let mut catalog = catalog();
+        list(&mut catalog.directory, "*.apps.example", "192.0.2.2", None);
+        list(
+            &mut catalog.directory,
+            "six.apps.example",
+            "2001:db8::1",
+            Some("db.apps.example"),
+        );
+        list(
+            &mut catalog.directory,
+            "loop.apps.example",
+            "192.0.2.3",
+            Some("_acme-challenge.loop.apps.example"),
+        );
+        list(
+            &mut catalog.directory,
+            "*.w.apps.example",
+            "192.0.2.4",
+            Some("_w.acme.example"),
+        );
+        for (name, asked, expected) in [
+            ("six.apps.example", RecordType::ANY, "NoError [AAAA]"),
+            ("apps.example", RecordType::ANY, "NoError [SOA]"),
+            (
+                "_acme-challenge.six.apps.example",
+                RecordType::A,
+                "NoError [CNAME, A]",
+            ),
+            (
+                "_acme-challenge.loop.apps.example",
+                RecordType::A,
+                "NoError [CNAME, CNAME, CNAME, CNAME]",
+            ),
+            (
+                "x._acme-challenge.w.apps.example",
+                RecordType::A,
+                "NXDomain []",
+            ),
+        ] {
+            assert_eq!(outcome(&catalog, name, asked), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_message_without_a_question_gets_the_code_of_its_opcode_and_keeps_edns() {
+        for (op_code, code) in [
+            (OpCode::Unknown(15), ResponseCode::NotImp),
+            (OpCode::Query, ResponseCode::FormErr),
+        ] {
+            let mut request = Message::new(7, MessageType::Query, op_code);
+            request.edns = Some(Edns::new());
+            let reply = ask(&request, true);
+            assert_eq!((reply.response_code, reply.edns.is_some()), (code, true));
         }
     }
 

@@ -1,6 +1,6 @@
 //! The sockets of the name server. They have one thread with a runtime of its own, so that no flood delays a heartbeat.
 
-use std::{io, net::SocketAddr, sync::Arc, thread, time::Duration};
+use std::{collections::VecDeque, io, net::SocketAddr, sync::Arc, thread, time::Duration};
 
 use anyhow::Context as _;
 use futures::{StreamExt as _, stream::FuturesUnordered};
@@ -26,7 +26,6 @@ use super::{
 /// The most open TCP connections, and the time for each query on a connection.
 const MAX_CONNECTIONS: usize = 256;
 const QUERY_WITHIN: Duration = Duration::from_secs(5);
-const MAX_QUERIES_OF_A_CONNECTION: usize = 128;
 
 /// The pause after a failed `accept`, which may fail again at once.
 const ACCEPT_AGAIN: Duration = Duration::from_millis(50);
@@ -121,26 +120,36 @@ impl NameServer {
         }
     }
 
+    /// At the limit, the oldest connection makes room, so that idle or busy connections cannot lock other clients out.
     async fn serve_tcp(&self, listener: TcpListener) {
-        let mut open = FuturesUnordered::new();
+        let (mut open, mut closers) = (FuturesUnordered::new(), VecDeque::new());
         loop {
             tokio::select! {
-                accepted = listener.accept(), if open.len() < MAX_CONNECTIONS => match accepted {
-                    Ok((stream, _)) => open.push(self.converse(stream)),
+                accepted = listener.accept(), if open.len() <= MAX_CONNECTIONS => match accepted {
+                    Ok((stream, _)) => {
+                        closers.retain(|closer: &oneshot::Sender<()>| !closer.is_closed());
+                        if closers.len() >= MAX_CONNECTIONS {
+                            closers.pop_front();
+                        }
+                        let (closer, closed) = oneshot::channel();
+                        closers.push_back(closer);
+                        open.push(self.converse(stream, closed));
+                    }
                     Err(_) => sleep(ACCEPT_AGAIN).await,
                 },
-                Some(_) = open.next() => {}
+                Some(()) = open.next() => {}
             }
         }
     }
 
-    async fn converse(&self, mut stream: TcpStream) -> Option<()> {
-        for _ in 0..MAX_QUERIES_OF_A_CONNECTION {
-            timeout(QUERY_WITHIN, self.exchange(&mut stream))
-                .await
-                .ok()??;
+    async fn converse(&self, mut stream: TcpStream, closed: oneshot::Receiver<()>) {
+        let answering = async {
+            while timeout(QUERY_WITHIN, self.exchange(&mut stream)).await == Ok(Some(())) {}
+        };
+        tokio::select! {
+            () = answering => {}
+            _ = closed => {}
         }
-        Some(())
     }
 
     async fn exchange(&self, stream: &mut TcpStream) -> Option<()> {

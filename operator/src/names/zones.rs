@@ -10,18 +10,51 @@ use hanse_core::{
     state::Outcome,
     zone::{Zones, default_name_server},
 };
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::Api;
 use tokio::time::sleep;
 use tracing::warn;
 
 use crate::{
+    cluster::{Cluster, optional},
     settings::dns::{DnsSettings, MAX_NAME_SERVERS},
     uplink::Uplink,
 };
 
 const PROPOSE_AGAIN: Duration = Duration::from_secs(5);
 
-/// Proposes `zones` whenever the ledger has other zones for `member`. Ends only with the uplink.
-pub(crate) async fn publish_zones(uplink: &Uplink, member: &MemberName, zones: &Zones) {
+/// Proposes this member's zones whenever the ledger has other zones. An external zone waits for the CRD of external-dns, so that no
+/// workload is `Routed` while its records cannot be written. Ends only with the uplink.
+pub(crate) async fn publish_zones(uplink: &Uplink, cluster: &Cluster, zones: &Zones) {
+    if zones.0.values().any(|zone| zone.external) {
+        let mut served = zones.clone();
+        served.0.retain(|_, zone| !zone.external);
+        if !has_dns_endpoints(cluster).await {
+            warn!("the external zones wait for the CRD DNSEndpoint of external-dns");
+            let installed = async {
+                while !has_dns_endpoints(cluster).await {
+                    sleep(PROPOSE_AGAIN).await;
+                }
+            };
+            tokio::select! {
+                () = installed => {}
+                () = keep_published(uplink, &cluster.member, &served) => return,
+            }
+        }
+    }
+    keep_published(uplink, &cluster.member, zones).await;
+}
+
+/// Only a certain answer counts as a missing CRD, so that an outage of the API server withdraws no zone.
+async fn has_dns_endpoints(cluster: &Cluster) -> bool {
+    let definitions = Api::<CustomResourceDefinition>::all(cluster.client.clone());
+    !matches!(
+        optional(definitions.get_metadata("dnsendpoints.externaldns.k8s.io")).await,
+        Ok(None)
+    )
+}
+
+async fn keep_published(uplink: &Uplink, member: &MemberName, zones: &Zones) {
     let differs = |slice: &Slice| {
         slice.federation.level >= Level::TRAFFIC
             && slice

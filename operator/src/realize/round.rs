@@ -139,7 +139,10 @@ impl Rounds<'_> {
         if self.workloads.learn_chore(key, chore) {
             self.copies.chores.mark(key.clone());
         }
-        let resolves = self.workloads.resolve_targets(key, self.live).await;
+        let resolves = self
+            .workloads
+            .resolve_targets(key, self.live, &self.sources.cluster.client)
+            .await;
         let checks_pods = self
             .reporter
             .applied(key, placement, &findings, warning)

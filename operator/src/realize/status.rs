@@ -167,7 +167,9 @@ impl Reporter<'_> {
     }
 
     fn host_names(&self, key: &WorkloadKey) -> Option<HostNames> {
-        let targets = self.workloads.targets(key, self.live)?;
+        let targets = self
+            .workloads
+            .targets(key, self.live, &self.cluster.public_addresses)?;
         let slice = self.ledger.slice()?;
         let own_key = slice.members.get(&self.cluster.member).map(|row| row.key);
         let ring = self.ledger.uplink.ring();

@@ -75,7 +75,7 @@ pub(super) fn fill(
 /// The reason of the condition, and the words that follow the name.
 fn objection(standing: &NameStanding) -> Option<(&'static str, String)> {
     Some(match standing {
-        NameStanding::OutsideZones => ("OutsideZones", "is in no zone of this owner: correct it, or add its zone to the chart value `dns.zones` of a member".into()),
+        NameStanding::OutsideZones => ("OutsideZones", "is in no zone of this owner: correct it, or add its zone to the chart value `dns.zones` of a member. A zone in `dns.externalZones` needs the CRD DNSEndpoint in that member".into()),
         NameStanding::Taken(older) => ("NameTaken", format!("belongs to the older workload {}/{}: remove it there, or choose another name", older.namespace, older.name)),
         NameStanding::Answered(hosts) if hosts.is_empty() => ("NoAddress", "has no address: check that the hosts have a controller that gives its target one".into()),
         NameStanding::Answered(hosts) if hosts.iter().all(|(_, it)| it.ready == 0) => ("NoReadyHost", "has no ready replica behind it: see the condition Ready".into()),

@@ -100,6 +100,7 @@ fn local_cluster(settings: &Settings, environment: &Environment, client: kube::C
         backlog: Backlog::default(),
         unreachable: watch::Sender::default(),
         withdrawn: watch::Sender::default(),
+        public_addresses: settings.dns.public_addresses.clone(),
         prometheus: settings.prometheus_url.clone(),
     }
 }
@@ -158,7 +159,7 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
         Box::pin(report::run(&cluster, uplink, &reported, stop)),
         stop.run_until_cancelled(Box::pin(names::publish_zones(
             uplink,
-            &settings.name,
+            &cluster,
             &settings.dns.zones
         ))),
         stop.run_until_cancelled(Box::pin(names::keep_dns_endpoints(

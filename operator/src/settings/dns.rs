@@ -1,6 +1,9 @@
 //! The flags of the name server.
 
-use std::net::SocketAddr;
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+};
 
 use anyhow::{Context as _, anyhow, ensure};
 use clap::Args;
@@ -54,6 +57,16 @@ pub struct DnsArguments {
         value_delimiter = ','
     )]
     probe_networks: Vec<Network>,
+    /// The public addresses of this cluster's load balancers behind NAT, each as PRIVATE=PUBLIC
+    #[arg(long = "dns-public-addresses", env = "HANSE_DNS_PUBLIC_ADDRESSES", value_delimiter = ',', value_parser = translation)]
+    public_addresses: Vec<(IpAddr, IpAddr)>,
+}
+
+fn translation(text: &str) -> Result<(IpAddr, IpAddr), &'static str> {
+    let pair = text
+        .split_once('=')
+        .and_then(|(private, public)| private.parse().ok().zip(public.parse().ok()));
+    pair.ok_or("must be two IP addresses, such as 10.0.0.5=203.0.113.7")
 }
 
 /// The checked flags. By default there is no zone.
@@ -65,6 +78,7 @@ pub struct DnsSettings {
     pub name_servers: Vec<String>,
     pub rate_limit: u32,
     pub probe_networks: Vec<Network>,
+    pub public_addresses: BTreeMap<IpAddr, IpAddr>,
 }
 
 impl DnsArguments {
@@ -117,6 +131,7 @@ impl DnsArguments {
             name_servers,
             rate_limit: self.rate_limit,
             probe_networks: self.probe_networks.clone(),
+            public_addresses: self.public_addresses.iter().copied().collect(),
         })
     }
 }

@@ -127,6 +127,9 @@ impl Level {
     /// A member may be a witness, and a workload may have a source.
     pub const SOURCES: Self = Self(4);
 
+    /// A host name may lead to an `HTTPRoute`.
+    pub(crate) const SHARED_GATEWAYS: Self = Self(4);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(4);
 

@@ -10,5 +10,7 @@ mod routed;
 mod tests;
 
 pub use directory::{Directory, Entry, Listing};
-pub use endpoints::{Endpoint, MAX_ADDRESSES, SignedEndpoints, external_addresses, is_public};
+pub use endpoints::{
+    Endpoint, MAX_ADDRESSES, SignedEndpoints, external_addresses, is_public, published,
+};
 pub use routed::{Backend, Claim, Presence, Routed};

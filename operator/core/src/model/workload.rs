@@ -451,6 +451,12 @@ impl WorkloadSpec {
             (stops, Level::STOPS),
             (self.failover.hard_stop, Level::HARD_STOPS),
             (!self.traffic.is_empty(), Level::TRAFFIC),
+            (
+                self.traffic
+                    .iter()
+                    .any(|route| route.to.kind == "HTTPRoute"),
+                Level::SHARED_GATEWAYS,
+            ),
             (self.data.is_some(), Level::DATA),
             (self.source.is_some(), Level::SOURCES),
             (

@@ -9,19 +9,32 @@ use std::{
 use futures::future::join_all;
 use hanse_core::{
     id::WorkloadKey,
-    traffic::{MAX_ADDRESSES, external_addresses},
+    traffic::{external_addresses, published},
     workload::Route,
 };
+use kube::{
+    Api, Client,
+    api::{ApiResource, DynamicObject, GroupVersionKind},
+};
+use serde_json::{Value, json};
 use tokio::{
     net::lookup_host,
     time::{Instant, timeout},
 };
 
 use super::Workloads;
-use crate::realize::{
-    build::verify::Verified,
-    objects::{id::ObjectId, live::Live},
+use crate::{
+    cluster::optional,
+    realize::{
+        build::verify::Verified,
+        objects::{id::ObjectId, live::Live},
+    },
 };
+
+const GATEWAY: (&str, &str) = ("gateway.networking.k8s.io", "Gateway");
+
+/// The most Gateways of one route that are read.
+const MAX_PARENTS: usize = 4;
 
 /// How often the DNS name of a load balancer is resolved, and how long that may take.
 pub(crate) const RESOLVE_EVERY: Duration = Duration::from_secs(15);
@@ -41,11 +54,14 @@ pub(super) struct Exposure {
     /// The addresses of load balancers that have a DNS name.
     resolved: BTreeMap<String, BTreeSet<IpAddr>>,
     resolved_at: Option<Instant>,
+    /// The Gateways that have accepted a target, as they were last read.
+    gateways: BTreeMap<ObjectId, Value>,
 }
 
 struct Target {
     object: ObjectId,
-    backends: Vec<ObjectId>,
+    /// Each group needs a ready replica.
+    backends: Vec<Vec<ObjectId>>,
 }
 
 /// The addresses of a host name's target, and its ready replicas if its backends are known.
@@ -70,11 +86,13 @@ impl Workloads {
         };
         let targets = spec.traffic.iter().filter_map(|route| {
             let manifest = spec.target_of(route)?;
-            let backends = spec
-                .backends_of(manifest)
-                .into_iter()
-                .map(|backend| ObjectId::of(backend, namespace))
-                .collect();
+            let ids = |group: Vec<_>| {
+                group
+                    .into_iter()
+                    .map(|backend| ObjectId::of(backend, namespace))
+                    .collect()
+            };
+            let backends = spec.backend_groups(route).into_iter().map(ids).collect();
             Some((
                 route.host.clone(),
                 Target {
@@ -108,8 +126,31 @@ impl Workloads {
         })
     }
 
-    /// Resolves the load balancers that have DNS names, and returns whether there are any. A failed lookup keeps the last addresses.
-    pub(crate) async fn resolve_targets(&self, key: &WorkloadKey, live: &Live) -> bool {
+    /// Reads the Gateways of `HTTPRoute`s, and resolves the load balancers that have DNS names. Returns whether there are any of either,
+    /// because no watch shows their changes. A failed call keeps the last addresses.
+    pub(crate) async fn resolve_targets(
+        &self,
+        key: &WorkloadKey,
+        live: &Live,
+        client: &Client,
+    ) -> bool {
+        let Some(parents) = self.with(key, |state| Some(state.exposure.as_ref()?.parents(live)))
+        else {
+            return false;
+        };
+        let read = join_all(
+            parents
+                .iter()
+                .map(|id| read_gateway(client, id))
+                .collect::<Vec<_>>(),
+        )
+        .await;
+        self.with(key, |state| {
+            let gateways = &mut state.exposure.as_mut()?.gateways;
+            gateways.retain(|id, _| parents.contains(id));
+            gateways.extend(read.into_iter().flatten());
+            Some(())
+        });
         let Some(due) = self.with(key, |state| Some(state.exposure.as_mut()?.due_names(live)))
         else {
             return false;
@@ -120,7 +161,7 @@ impl Workloads {
             exposure.resolved.extend(found.into_iter().flatten());
             Some(!exposure.resolved.is_empty())
         });
-        has_names == Some(true)
+        has_names == Some(true) || !parents.is_empty()
     }
 
     /// The targets by host name; `None` if the workload has no host name here.
@@ -128,12 +169,13 @@ impl Workloads {
         &self,
         key: &WorkloadKey,
         live: &Live,
+        public: &BTreeMap<IpAddr, IpAddr>,
     ) -> Option<BTreeMap<String, TargetStatus>> {
         self.with(key, |state| {
             let exposure = state.exposure.as_ref()?;
             let targets = exposure.targets.iter().map(|(host, target)| {
                 let status = TargetStatus {
-                    addresses: exposure.addresses(target, live),
+                    addresses: exposure.addresses(target, live, public),
                     ready: target.ready(live),
                 };
                 (host.clone(), status)
@@ -144,11 +186,30 @@ impl Workloads {
 }
 
 impl Exposure {
+    fn parents(&self, live: &Live) -> BTreeSet<ObjectId> {
+        self.targets
+            .values()
+            .flat_map(|target| target.parents(live))
+            .collect()
+    }
+
+    /// The objects with the addresses of `target`.
+    fn balancers(&self, target: &Target, live: &Live) -> Vec<Value> {
+        let parents = target.parents(live);
+        let gateways = parents
+            .iter()
+            .filter_map(|id| self.gateways.get(id).cloned());
+        live.get(&target.object)
+            .into_iter()
+            .chain(gateways)
+            .collect()
+    }
+
     fn due_names(&mut self, live: &Live) -> BTreeSet<String> {
         let objects: Vec<_> = self
             .targets
             .values()
-            .filter_map(|target| live.get(&target.object))
+            .flat_map(|target| self.balancers(target, live))
             .collect();
         let names: BTreeSet<_> = objects
             .iter()
@@ -171,25 +232,79 @@ impl Exposure {
         names
     }
 
-    fn addresses(&self, target: &Target, live: &Live) -> BTreeSet<IpAddr> {
-        let object = live.get(&target.object).unwrap_or_default();
-        let mut addresses = BTreeSet::new();
-        for text in external_addresses(&object) {
+    /// `public` has the public address of each load balancer behind NAT.
+    fn addresses(
+        &self,
+        target: &Target,
+        live: &Live,
+        public: &BTreeMap<IpAddr, IpAddr>,
+    ) -> BTreeSet<IpAddr> {
+        let mut addresses = Vec::new();
+        for text in self
+            .balancers(target, live)
+            .iter()
+            .flat_map(external_addresses)
+        {
             addresses.extend(text.parse::<IpAddr>());
-            addresses.extend(self.resolved.get(text).into_iter().flatten().copied());
+            addresses.extend(self.resolved.get(text).into_iter().flatten());
         }
-        addresses.into_iter().take(MAX_ADDRESSES).collect()
+        published(
+            addresses
+                .iter()
+                .map(|address| *public.get(address).unwrap_or(address))
+                .collect(),
+        )
     }
 }
 
 impl Target {
     fn ready(&self, live: &Live) -> Option<u32> {
         let ready = |id| u32::try_from(live.get(id)?["status"]["readyReplicas"].as_u64()?).ok();
-        self.backends
+        let groups = self
+            .backends
             .iter()
-            .map(|id| ready(id).unwrap_or(0))
-            .reduce(u32::saturating_add)
+            .map(|group| group.iter().filter_map(ready).fold(0, u32::saturating_add));
+        groups.min()
     }
+
+    /// The Gateways that have accepted an `HTTPRoute`. That acceptance is the consent of their administrator.
+    fn parents(&self, live: &Live) -> Vec<ObjectId> {
+        let route = live.get(&self.object).unwrap_or_default();
+        let rows = route["status"]["parents"].as_array().into_iter().flatten();
+        let accepted = rows.filter(|row| {
+            let mut conditions = row["conditions"].as_array().into_iter().flatten();
+            conditions
+                .any(|condition| condition["type"] == "Accepted" && condition["status"] == "True")
+        });
+        let gateway = |row: &Value| {
+            let parent = &row["parentRef"];
+            let namespace = parent["namespace"]
+                .as_str()
+                .unwrap_or(&self.object.namespace);
+            let name = parent["name"]
+                .as_str()
+                .filter(|_| parent["kind"].as_str().is_none_or(|kind| kind == GATEWAY.1))?;
+            Some(ObjectId::named(namespace, GATEWAY, name))
+        };
+        accepted.filter_map(gateway).take(MAX_PARENTS).collect()
+    }
+}
+
+/// The status of a Gateway, which is null if the Gateway does not exist.
+async fn read_gateway(client: &Client, id: &ObjectId) -> Option<(ObjectId, Value)> {
+    let resource = ApiResource::from_gvk_with_plural(
+        &GroupVersionKind::gvk(GATEWAY.0, "v1", GATEWAY.1),
+        "gateways",
+    );
+    let api = Api::<DynamicObject>::namespaced_with(client.clone(), &id.namespace, &resource);
+    let found = timeout(RESOLVE_WITHIN, optional(api.get(&id.name)))
+        .await
+        .ok()?
+        .ok()?;
+    Some((
+        id.clone(),
+        json!({"status": found.map(|mut gateway| gateway.data["status"].take())}),
+    ))
 }
 
 async fn look_up(name: String) -> Option<(String, BTreeSet<IpAddr>)> {

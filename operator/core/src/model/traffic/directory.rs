@@ -123,10 +123,7 @@ impl Directory {
         if let Some(entry) = self.get(name) {
             return Listing::Host(entry);
         }
-        if let Some(target) = name
-            .strip_prefix("_acme-challenge.")
-            .and_then(|host| self.challenge_of(host))
-        {
+        if let Some(target) = self.alias(name) {
             return Listing::Alias(target);
         }
         let closest = ancestors(name)
@@ -143,7 +140,8 @@ impl Directory {
         Some(self.names.get(&backwards(name))?.values().next()?)
     }
 
-    fn challenge_of(&self, host: &str) -> Option<&str> {
+    fn alias(&self, name: &str) -> Option<&str> {
+        let host = name.strip_prefix("_acme-challenge.")?;
         [host, &format!("*.{host}")]
             .into_iter()
             .find_map(|it| self.get(it)?.route.acme_challenge.as_deref())
@@ -152,6 +150,7 @@ impl Directory {
     fn exists(&self, name: &str) -> bool {
         let below = backwards(name) + ".";
         self.get(name).is_some()
+            || self.alias(name).is_some()
             || self
                 .names
                 .get_next(&below)

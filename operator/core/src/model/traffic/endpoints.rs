@@ -82,7 +82,11 @@ fn message(
     [&b"hanse/endpoints/v1\0"[..], &federation.0, &body].concat()
 }
 
-/// The IP addresses and DNS names at which clients reach a Service, Ingress or Gateway.
+/// The most addresses and names that are read from one object.
+const MAX_LISTED: usize = 64;
+
+/// The IP addresses and DNS names at which clients reach a Service, Ingress or Gateway. As for external-dns, `externalIPs` replace the
+/// addresses of a load balancer. Private addresses come last.
 #[must_use]
 pub fn external_addresses(object: &Value) -> Vec<&str> {
     let items = |pointer| {
@@ -92,15 +96,46 @@ pub fn external_addresses(object: &Value) -> Vec<&str> {
             .into_iter()
             .flatten()
     };
-    let balancers = items("/status/loadBalancer/ingress")
-        .map(|it| it.get("ip").unwrap_or_else(|| &it["hostname"]));
-    let gateways = items("/status/addresses").map(|it| &it["value"]);
-    balancers
-        .chain(gateways)
-        .chain(items("/spec/externalIPs"))
+    let mut texts: Vec<_> = items("/spec/externalIPs")
         .filter_map(Value::as_str)
-        .take(MAX_ADDRESSES)
-        .collect()
+        .collect();
+    if texts.is_empty() {
+        let balancers = items("/status/loadBalancer/ingress")
+            .map(|entry| entry.get("ip").unwrap_or_else(|| &entry["hostname"]));
+        let gateways = items("/status/addresses").map(|entry| &entry["value"]);
+        texts.extend(balancers.chain(gateways).filter_map(Value::as_str));
+    }
+    texts.truncate(MAX_LISTED);
+    texts.sort_by_key(|text| text.parse().is_ok_and(is_private));
+    texts
+}
+
+/// Whether `address` is for one site or one machine. Unlike for [`is_public`], the ranges for documentation count as public.
+pub(super) fn is_private(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(address) => {
+            address.is_private()
+                || address.is_link_local()
+                || address.is_loopback()
+                || matches!(address.octets(), [100, 64..128, ..])
+        }
+        IpAddr::V6(address) => {
+            address.is_unique_local() || address.is_unicast_link_local() || address.is_loopback()
+        }
+    }
+}
+
+/// The addresses that a host publishes for one name: no private address beside a public address, and at most [`MAX_ADDRESSES`], of which
+/// each family gets its half.
+#[must_use]
+pub fn published(mut addresses: BTreeSet<IpAddr>) -> BTreeSet<IpAddr> {
+    if addresses.iter().any(|address| !is_private(*address)) {
+        addresses.retain(|address| !is_private(*address));
+    }
+    let (mut ipv4, mut ipv6): (Vec<_>, Vec<_>) = addresses.into_iter().partition(IpAddr::is_ipv4);
+    ipv4.truncate(MAX_ADDRESSES - ipv6.len().min(MAX_ADDRESSES / 2));
+    ipv6.truncate(MAX_ADDRESSES - ipv4.len());
+    ipv4.into_iter().chain(ipv6).collect()
 }
 
 /// Whether `address` is a unicast address of the internet. IPv6 ranges that embed an IPv4 address are not.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::endpoints::{Endpoint, SignedEndpoints};
+use super::endpoints::{Endpoint, SignedEndpoints, is_private};
 use crate::{
     id::{Digest, Generation, MemberName},
     workload::{Route, RoutePolicy, WorkloadSpec},
@@ -87,7 +87,7 @@ enum Fitness {
 
 impl Routed {
     /// The hosts for the answers to `route`, the preferred host first. Without a healthy host these are the next best, because an empty
-    /// answer is sure to fail.
+    /// answer is sure to fail. A host with only private addresses is left out beside a host with a public address.
     #[must_use]
     pub fn choose(
         &self,
@@ -116,6 +116,12 @@ impl Routed {
                 .push((name.clone(), endpoint));
         }
         let mut chosen = by_fitness.into_values().next().unwrap_or_default();
+        let has_public = |(_, endpoint): &(MemberName, Endpoint)| {
+            !endpoint.addresses.iter().copied().all(is_private)
+        };
+        if chosen.iter().any(has_public) {
+            chosen.retain(has_public);
+        }
         chosen.sort_by_key(|(name, _)| self.hosts[name].rank);
         if route.policy == RoutePolicy::First {
             chosen.truncate(1);

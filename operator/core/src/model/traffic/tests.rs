@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{
     id::{FederationId, Generation, PrivateKey},
-    workload::{Mode, PlacementRules, Route, RoutePolicy, WorkloadSpec},
+    workload::{Manifest, Mode, PlacementRules, Route, RoutePolicy, WorkloadSpec},
 };
 
 const FEDERATION: FederationId = FederationId([7; 16]);
@@ -218,4 +218,83 @@ fn private_and_embedded_addresses_are_not_public() {
         assert!(!is_public(private.parse().unwrap()), "{private}");
     }
     assert!(is_public([11, 0, 0, 1].into()) && is_public("2a00::1".parse().unwrap()));
+}
+
+#[test]
+fn private_addresses_yield_to_public_addresses_and_each_family_gets_its_places() {
+    let publish = |texts: &[String]| {
+        let addresses = published(texts.iter().map(|text| text.parse().unwrap()).collect());
+        addresses
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+    };
+    let private = ["10.0.0.1", "100.64.0.1", "fd00::1"].map(str::to_owned);
+    assert_eq!(publish(&private), private);
+    let mut all: Vec<_> = (1..=9).map(|number| format!("192.0.2.{number}")).collect();
+    all.extend(private);
+    all.push("2001:db8::1".to_owned());
+    assert_eq!(publish(&all), [&all[..7], &all[12..]].concat());
+    let behind_nat = json!({"spec": {"externalIPs": ["192.0.2.7"]}, "status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}});
+    assert_eq!(external_addresses(&behind_nat), ["192.0.2.7"]);
+}
+
+#[test]
+fn a_name_has_the_backends_of_its_own_rules() {
+    let groups = |kind: &str, target: Value, annotations: Value, host: &str| {
+        let group = if kind == "Ingress" {
+            "networking.k8s.io/v1"
+        } else {
+            "gateway.networking.k8s.io/v1"
+        };
+        let mut manifests = vec![
+            json!({"apiVersion": group, "kind": kind, "metadata": {"name": "front", "annotations": annotations}, "spec": target}),
+        ];
+        for name in ["api", "web"] {
+            let (metadata, labels) = (json!({"name": name}), json!({"app": name}));
+            manifests.push(json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"selector": labels}}));
+            manifests.push(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": {"template": {"metadata": {"labels": labels}}}}));
+        }
+        let spec = WorkloadSpec::unchecked(manifests, PlacementRules::new(Mode::Divided)).unwrap();
+        let route =
+            serde_json::from_value(json!({"host": host, "to": {"kind": kind, "name": "front"}}))
+                .unwrap();
+        let names = |group: &Vec<&Manifest>| {
+            group
+                .iter()
+                .map(|backend| backend.name.clone())
+                .collect::<Vec<_>>()
+                .join("+")
+        };
+        spec.backend_groups(&route)
+            .iter()
+            .map(names)
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    let paths = |names: &[&str]| json!({"paths": names.iter().map(|name| json!({"backend": {"service": {"name": name}}})).collect::<Vec<_>>()});
+    let ingress = json!({"rules": [{"host": "api.a.example", "http": paths(&["api"])}, {"host": "*.a.example", "http": paths(&["api", "web"])}]});
+    let all = json!({"hanse.dev/healthy-paths": "All"});
+    assert_eq!(
+        groups("Ingress", ingress.clone(), json!({}), "api.a.example"),
+        "api"
+    );
+    assert_eq!(
+        groups("Ingress", ingress.clone(), json!({}), "www.a.example"),
+        "api+web"
+    );
+    assert_eq!(
+        groups("Ingress", ingress.clone(), all, "www.a.example"),
+        "api web"
+    );
+    assert_eq!(
+        groups("Ingress", ingress, json!({}), "target.of.a.cname.example"),
+        "api+web"
+    );
+    let route =
+        json!({"rules": [{"backendRefs": [{"name": "web"}, {"name": "api", "weight": 0}]}]});
+    assert_eq!(
+        groups("HTTPRoute", route, json!({}), "www.a.example"),
+        "web"
+    );
 }

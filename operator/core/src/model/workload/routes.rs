@@ -3,7 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Manifest, SpecError, WorkloadSpec, items::check_items, services::selects};
-use crate::zone::is_host_name;
+use crate::{json::Json, zone::is_host_name};
+
+/// With the value `All`, a host leaves the answers for a name when the backend of any of its paths is not ready.
+const HEALTHY_PATHS_ANNOTATION: &str = "hanse.dev/healthy-paths";
 
 /// The most routes of one workload; the CRD states the same bound.
 pub const MAX_ROUTES: usize = 16;
@@ -39,7 +42,7 @@ pub struct Route {
 /// A manifest of the workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteTarget {
-    /// `Service`, `Ingress` or `Gateway`.
+    /// `Service`, `Ingress`, `HTTPRoute` or `Gateway`.
     pub kind: String,
     /// Its name.
     pub name: String,
@@ -125,6 +128,52 @@ fn parse_ttl(text: &str) -> Option<u32> {
     (1..=MAX_TTL).contains(&seconds).then_some(seconds)
 }
 
+fn items(list: &Json) -> &[Json] {
+    list.as_array().unwrap_or_default()
+}
+
+/// How well the host of a rule fits `host`: 2 for the same name, 1 for a wildcard, and 0 for a rule without a host.
+fn closeness(rule: &Json, host: &str) -> Option<u8> {
+    let covers = |wildcard: &str, name: &str| {
+        wildcard
+            .strip_prefix('*')
+            .is_some_and(|suffix| name.ends_with(suffix))
+    };
+    match rule.as_str() {
+        None | Some("") => Some(0),
+        Some(name) if name == host => Some(2),
+        Some(name) => (covers(name, host) || covers(host, name)).then_some(1),
+    }
+}
+
+/// The Services of the rules that fit `host` best. Clients may use another name with a CNAME to `host`, so without a fitting rule or a
+/// default backend all rules count.
+fn ingress_services<'a>(spec: &'a Json, host: Option<&str>) -> Vec<&'a str> {
+    let fit = |rule: &Json| closeness(&rule["host"], host?);
+    let best = items(&spec["rules"]).iter().filter_map(fit).max();
+    let default = spec["defaultBackend"]["service"]["name"]
+        .as_str()
+        .filter(|_| best.is_none());
+    let takes_default = host.is_some() && default.is_some();
+    let rules = items(&spec["rules"])
+        .iter()
+        .filter(|rule| fit(rule) == best && !takes_default);
+    let paths = rules.flat_map(|rule| items(&rule["http"]["paths"]));
+    paths
+        .filter_map(|path| path["backend"]["service"]["name"].as_str())
+        .chain(default)
+        .collect()
+}
+
+fn route_services(spec: &Json) -> impl Iterator<Item = &str> {
+    let backends = items(&spec["rules"])
+        .iter()
+        .flat_map(|rule| items(&rule["backendRefs"]));
+    backends
+        .filter(|backend| backend["weight"].as_u64() != Some(0))
+        .filter_map(|backend| backend["name"].as_str())
+}
+
 impl WorkloadSpec {
     /// The manifest that `route` leads to.
     #[must_use]
@@ -132,7 +181,7 @@ impl WorkloadSpec {
         let group = match route.to.kind.as_str() {
             "Service" => "",
             "Ingress" => "networking.k8s.io",
-            "Gateway" => "gateway.networking.k8s.io",
+            "Gateway" | "HTTPRoute" => "gateway.networking.k8s.io",
             _ => return None,
         };
         self.manifests.iter().find(|it| {
@@ -140,31 +189,66 @@ impl WorkloadSpec {
         })
     }
 
-    /// The Deployments and `StatefulSet`s behind the Service or Ingress `target`. Empty if they are not known.
+    /// The Deployments and `StatefulSet`s behind `target`, for any host name. Empty if they are not known.
     #[must_use]
     pub fn backends_of(&self, target: &Manifest) -> Vec<&Manifest> {
+        self.behind(&self.services_of(target, None))
+    }
+
+    /// The Deployments and `StatefulSet`s that serve the host name of `route`. The name is healthy while each group has a ready replica.
+    /// All are one group, unless the target asks that each of its paths be healthy.
+    #[must_use]
+    pub fn backend_groups(&self, route: &Route) -> Vec<Vec<&Manifest>> {
+        let Some(target) = self.target_of(route) else {
+            return Vec::new();
+        };
+        let services = self.services_of(target, Some(&route.host));
+        let mut groups = match target.annotation(HEALTHY_PATHS_ANNOTATION) {
+            Some("All") => services
+                .iter()
+                .map(|service| self.behind(&[service]))
+                .collect(),
+            _ => vec![self.behind(&services)],
+        };
+        groups.retain(|group| !group.is_empty());
+        groups
+    }
+
+    /// The names of the Services to which `target` leads the requests for `host`.
+    fn services_of<'a>(&'a self, target: &'a Manifest, host: Option<&str>) -> Vec<&'a str> {
         let spec = &target.object()["spec"];
-        let rules = spec["rules"].as_array().unwrap_or_default();
-        let paths = rules
-            .iter()
-            .flat_map(|it| it["http"]["paths"].as_array().unwrap_or_default());
-        let backends = paths
-            .map(|it| &it["backend"])
-            .chain([&spec["defaultBackend"]]);
-        let mut names: Vec<_> = backends
-            .filter_map(|it| it["service"]["name"].as_str())
-            .collect();
-        if target.kind == "Service" {
-            names.push(&target.name);
+        match target.kind.as_str() {
+            "Service" => vec![&target.name],
+            "Ingress" => ingress_services(spec, host),
+            "HTTPRoute" => route_services(spec).collect(),
+            _ => {
+                let routes = self
+                    .manifests
+                    .iter()
+                    .filter(|manifest| manifest.kind == "HTTPRoute");
+                let attached = routes.map(|route| &route.object()["spec"]).filter(|route| {
+                    let names = items(&route["hostnames"]);
+                    items(&route["parentRefs"])
+                        .iter()
+                        .any(|parent| parent["name"] == target.name.as_str())
+                        && (names.is_empty()
+                            || names.iter().any(|name| {
+                                host.is_none_or(|host| closeness(name, host).is_some())
+                            }))
+                });
+                attached.flat_map(route_services).collect()
+            }
         }
-        let services: Vec<_> = self
-            .manifests
-            .iter()
-            .filter(|it| it.kind == "Service" && names.contains(&it.name.as_str()))
-            .collect();
-        let is_backend = |it: &&Manifest| {
-            ["Deployment", "StatefulSet"].contains(&it.kind.as_str())
-                && services.iter().any(|service| selects(service, it))
+    }
+
+    fn behind(&self, names: &[&str]) -> Vec<&Manifest> {
+        let is_named = |manifest: &&Manifest| {
+            manifest.kind == "Service" && names.contains(&manifest.name.as_str())
+        };
+        let services: Vec<_> = self.manifests.iter().filter(is_named).collect();
+        let is_backend = |manifest: &&Manifest| {
+            ["Deployment", "StatefulSet"].contains(&manifest.kind.as_str())
+                && services.iter().any(|service| selects(service, manifest))
         };
         self.manifests.iter().filter(is_backend).collect()
     }
@@ -192,7 +276,9 @@ impl WorkloadSpec {
             ));
         }
         let Some(target) = self.target_of(route) else {
-            return Some("must name a Service, Ingress or Gateway of `manifests` in `to`".into());
+            return Some(
+                "must name a Service, Ingress, HTTPRoute or Gateway of `manifests` in `to`".into(),
+            );
         };
         let spec = &target.object()["spec"];
         let is_internal = target.kind == "Service"
