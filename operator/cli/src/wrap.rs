@@ -301,6 +301,10 @@ fn tiered(
         }
     }
     input.notes.push("each host needs a gateway, which carries the copies and the calls to the pods with volumes".to_owned());
+    if let Some((tie, main)) = tiers.tie().zip(workloads.last_mut()) {
+        main["spec"]["placement"]["together"] = json!([chart.name]);
+        input.notes.push(format!("{tie}: is needed beside the pods with volumes, so '{stateless_name}' runs only in their host"));
+    }
     Ok((workloads, tiers.plain_objects(chart.namespace)))
 }
 

@@ -9,7 +9,7 @@ use hanse_core::{
     workload::{GroupKind, ManifestId, references},
 };
 use hanse_crds::names;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::input::{Input, Located};
 
@@ -114,6 +114,13 @@ fn routes_to(value: &Value, service: &str) -> bool {
     }
 }
 
+fn binds(binding: &Located, account: &ManifestId) -> bool {
+    let mut subjects = binding.object["subjects"].as_array().into_iter().flatten();
+    subjects.any(|subject| {
+        subject["kind"] == account.group_kind.kind && subject["name"] == account.name
+    })
+}
+
 fn values(secret: &Located) -> Vec<String> {
     let texts = |field: &str| {
         let entries = secret.object[field].as_object().into_iter().flatten();
@@ -207,8 +214,15 @@ impl Tiers {
             match (also_needed.contains(&id(&located)), located.text("/kind")) {
                 (false, _) => self.stateful.push(located),
                 (true, "Secret" | "ConfigMap") => self.shared.push(located),
-                (true, "ServiceAccount") => {
-                    notes.push(format!("{located}: the pods with volumes get a copy with the suffix '-data', which no role is bound to"));
+                (true, "ServiceAccount")
+                    if !self
+                        .stateless
+                        .iter()
+                        .any(|binding| binds(binding, &id(&located))) =>
+                {
+                    notes.push(format!(
+                        "{located}: the pods with volumes get a copy with the suffix '-data'"
+                    ));
                     self.copy_account(&located);
                     self.stateless.push(located);
                 }
@@ -235,6 +249,25 @@ impl Tiers {
         let mut copy = account.clone();
         copy.object["metadata"]["name"] = copy_name;
         self.stateful.push(copy);
+    }
+
+    /// An object of the stateless tier that has to be in the host of the stateful tier.
+    pub(super) fn tie(&self) -> Option<&Located> {
+        let named = named_by(&self.stateful);
+        self.stateless
+            .iter()
+            .find(|located| match located.text("/kind") {
+                "NetworkPolicy" => {
+                    let selector = &located.object["spec"]["podSelector"]["matchLabels"];
+                    selector.as_object().is_none_or(Map::is_empty)
+                        || self.stateful.iter().any(|own| selects(selector, own))
+                }
+                "Service" => self
+                    .stateful
+                    .iter()
+                    .any(|route| routes_to(&route.object["spec"], located.text("/metadata/name"))),
+                _ => named.iter().any(|account| binds(located, account)),
+            })
     }
 
     /// The `spec.references` of the workload with `objects`.

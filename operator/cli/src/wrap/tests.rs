@@ -333,3 +333,20 @@ fn without_data_a_password_under_a_database_gets_a_warning() {
         "{notes:?}"
     );
 }
+
+#[test]
+fn the_tiers_stay_together_if_a_binding_a_policy_or_a_route_spans_both() {
+    let paths = "{paths: [{backend: {service: {name: db}}}, {backend: {service: {name: web}}}]}";
+    for (extra, is_tied) in [
+        ("{apiVersion: v1, kind: ConfigMap, metadata: {name: other}}".to_owned(), false),
+        ("{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: all}, subjects: [{kind: ServiceAccount, name: notes}]}".to_owned(), true),
+        ("{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: all}, spec: {podSelector: {}}}".to_owned(), true),
+        (format!("{{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {{name: all}}, spec: {{rules: [{{http: {paths}}}]}}}}"), true),
+    ] {
+        let mut input = Input::default();
+        input.add_bytes("in.yaml", format!("{NOTES}---\n{extra}").as_bytes()).unwrap();
+        let objects = wrapped(&mut input, &Wrap { data: true, ..arguments() }, None).unwrap();
+        let stateless = objects.last().unwrap();
+        assert_eq!(stateless["spec"]["placement"]["together"] == json!(["web"]), is_tied, "{extra}");
+    }
+}
