@@ -1,5 +1,7 @@
 //! An owner's requests about a rollout, its restarts of pods, and its drills.
 
+use std::collections::BTreeSet;
+
 use super::{Rejection, Rollout, State, Workload, rows::at_revision};
 use crate::{
     id::{Epoch, MemberName, WorkloadKey},
@@ -79,10 +81,11 @@ impl State {
         if seconds > MAX_DRILL_SECONDS {
             return Err(Rejection::invalid("a drill lasts at most one hour"));
         }
-        if row.spec.has_claims() && row.spec.data.is_none() {
-            return Err(Rejection::invalid(
-                "its volumes would stay behind: add `spec.data` first",
-            ));
+        if let Some(stateful) = self.leaves_volumes_behind(key, row) {
+            let name = &stateful.name;
+            return Err(Rejection::invalid(format!(
+                "the volumes of workload '{name}' would stay behind: give it `spec.data` first"
+            )));
         }
         let now = (self.time_ms / 1_000).cast_signed();
         let last = row.drill.as_ref();
@@ -101,6 +104,41 @@ impl State {
             member,
             until: now + i64::from(seconds),
         })
+    }
+
+    /// The first workload with volumes that are not copied, among `key` and the workloads that move with it.
+    fn leaves_volumes_behind(&self, key: &WorkloadKey, row: &Workload) -> Option<WorkloadKey> {
+        let mut moving: BTreeSet<_> = row
+            .spec
+            .companions(key)
+            .into_iter()
+            .chain([key.clone()])
+            .collect();
+        let neighbours = self
+            .workloads
+            .iter()
+            .filter(|(other, _)| other.owner == key.owner && other.namespace == key.namespace);
+        let mut staying: Vec<_> = neighbours.collect();
+        let follows = |other: &Workload, moving: &BTreeSet<WorkloadKey>| {
+            moving
+                .iter()
+                .any(|led| other.spec.placement.together.contains(&led.name))
+        };
+        while let Some(index) = staying
+            .iter()
+            .position(|(_, other)| follows(other, &moving))
+        {
+            moving.insert(staying.swap_remove(index).0.clone());
+        }
+        let is_database =
+            |manifest: &Manifest| manifest.group_kind().is("postgresql.cnpg.io", "Cluster");
+        let is_uncopied = |row: &Workload| {
+            row.spec.data.is_none()
+                && (row.spec.has_claims() || row.spec.manifests.iter().any(is_database))
+        };
+        moving
+            .into_iter()
+            .find(|moved| self.workloads.get(moved).is_some_and(is_uncopied))
     }
 
     fn check_pod(

@@ -58,7 +58,8 @@ pub(crate) fn primary(context: &WorkloadContext<'_>, rules: &DataRules) -> Selec
     }
 }
 
-/// A return begins only with a follower that keeps up, so that a failed drill leaves `Placed` true.
+/// A return begins only with a follower that keeps up, so that a failed drill leaves `Placed` true. A drill never shortens the wait for a
+/// lost primary.
 fn hands_over_for_a_drill(context: &WorkloadContext<'_>, source: &MemberName) -> bool {
     let is_placed = context.placed.contains_key(source);
     let is_asked = match context.drill() {
@@ -68,7 +69,7 @@ fn hands_over_for_a_drill(context: &WorkloadContext<'_>, source: &MemberName) ->
         }),
         None => false,
     };
-    is_asked && (is_placed || context.is_standby(source))
+    is_asked && context.view.holds_lease(source) && (is_placed || context.is_standby(source))
 }
 
 /// Prefers a member that followers can reach.

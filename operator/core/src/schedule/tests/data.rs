@@ -177,6 +177,16 @@ fn a_drill_hands_over_twice_and_its_member_follows_in_between() {
 }
 
 #[test]
+fn a_drill_does_not_fail_over_a_primary_that_its_owner_waits_for() {
+    let mut federation = Federation::with_followers();
+    federation.respecify(WEB, |spec| spec.failover.after_seconds = Some(0));
+    federation.drill("acme-1");
+    federation.copy("acme-3", 4);
+    federation.lose("acme-1");
+    assert_eq!(federation.at(1), "");
+}
+
+#[test]
 fn a_handover_that_no_follower_completes_returns_to_the_source() {
     let mut federation = Federation::with_followers();
     federation.copy("acme-2", 4);

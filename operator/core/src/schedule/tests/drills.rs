@@ -83,3 +83,27 @@ fn the_wait_of_a_moving_single_differs_from_the_lack_of_a_host() {
             .is_between_hosts()
     );
 }
+
+#[test]
+fn a_drill_is_refused_if_a_workload_that_follows_would_leave_its_volumes() {
+    let mut federation = Federation::of(&["acme-1", "acme-2"]).with(Mode::Single, None);
+    let claim = serde_json::json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "files"}});
+    let mut rules = PlacementRules::new(Mode::Single);
+    rules.together.insert("web".parse().unwrap());
+    federation.put_named("acme/shop/cache", vec![claim], rules);
+    federation.step();
+    let request = Steering::Drill {
+        member: "acme-1".parse().unwrap(),
+        seconds: 100,
+    };
+    let rejection = federation
+        .state
+        .steer(9, &WEB.parse().unwrap(), request)
+        .unwrap_err();
+    assert!(
+        rejection
+            .to_string()
+            .contains("workload 'cache' would stay behind"),
+        "{rejection}"
+    );
+}
