@@ -112,6 +112,15 @@ pub(super) fn service_of(slice: &EndpointSlice) -> Option<&str> {
     label(slice, SERVICE_NAME_LABEL).filter(|_| !leads_to_gateway(slice))
 }
 
+/// Whether kube-proxy leads callers from outside the cluster to a Service.
+pub(super) fn has_outside_callers(service: &Service) -> bool {
+    let spec = service.spec.as_ref();
+    spec.is_some_and(|spec| {
+        matches!(spec.type_.as_deref(), Some("LoadBalancer" | "NodePort"))
+            || spec.external_ips.is_some()
+    })
+}
+
 /// Whether a pod is terminating and still serves. kube-proxy uses such pods while a Service has no ready endpoint.
 pub(super) fn has_terminating_pod(slice: &EndpointSlice) -> bool {
     let mut conditions = slice

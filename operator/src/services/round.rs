@@ -238,8 +238,14 @@ impl<'a> Rounds<'a> {
             // Pods that failed a gate are still better than no pods.
             let is_withdrawn = !service.hosts.is_empty()
                 && self.cluster.withdrawn.borrow().contains(&service.workload);
-            // The terminating pod of a `Single` must not keep callers from its successor.
+            // The gateway refuses callers from outside. The terminating pod of a `Single` must not keep callers from its successor.
+            let live = self
+                .watches
+                .services
+                .get(&(namespace.to_owned(), name.clone()));
             if !service.is_single
+                && live
+                    .is_some_and(|live| live.is_ok_and(|live| objects::has_outside_callers(&live)))
                 && slices
                     .is_some_and(|slices| slices.iter().copied().any(objects::has_terminating_pod))
             {
