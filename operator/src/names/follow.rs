@@ -169,7 +169,9 @@ impl Follower<'_> {
             .iter()
             .filter(|it| self.settings.dns.zones.serve(&key.owner, &it.host))
         {
-            let chosen = row.choose(route, |address| self.probes.passes(&key, route, *address));
+            let chosen = row.choose(route, |address| {
+                self.probes.passes(&key, &row, route, *address)
+            });
             let entry = Entry {
                 route: route.clone(),
                 needs_lease: row.claim.stops_with_lease,

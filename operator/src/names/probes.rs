@@ -49,12 +49,8 @@ impl Target {
         })
     }
 
-    /// An address that this cluster has no route to passes, as an IPv6 address does in a cluster without IPv6.
     async fn answers(&self) -> bool {
         let socket = SocketAddr::new(self.address, self.probe.port);
-        if !has_route(socket) {
-            return true;
-        }
         let Some(path) = &self.probe.path else {
             return TcpStream::connect(socket).await.is_ok();
         };
@@ -92,7 +88,8 @@ impl Target {
 }
 
 /// Connecting a UDP socket looks the route up, and sends nothing.
-fn has_route(to: SocketAddr) -> bool {
+fn has_route(address: IpAddr) -> bool {
+    let to = SocketAddr::new(address, 443);
     let socket = Socket::new(Domain::for_address(to), Type::DGRAM, None);
     socket.is_ok_and(|socket| socket.connect(&to.into()).is_ok())
 }
@@ -120,7 +117,11 @@ impl<'a> Probes<'a> {
         let mut failures = self.failures.lock();
         let before = failures.remove(key).unwrap_or_default();
         let Some(row) = row else { return };
-        for route in &row.claim.routes {
+        // A request goes to the route's host name, which must not be an IP address of the tenant's choice.
+        let routes = row.claim.routes.iter().filter(|route| {
+            route.probe.is_some() && self.settings.dns.zones.serve(&key.owner, &route.host)
+        });
+        for route in routes {
             let hosts = row
                 .hosts
                 .values()
@@ -129,7 +130,7 @@ impl<'a> Probes<'a> {
                 .filter_map(|it| it.endpoint(route))
                 .flat_map(|it| &it.addresses);
             for target in addresses
-                .filter(|it| self.may_call(**it))
+                .filter(|address| self.may_call(**address) && has_route(**address))
                 .filter_map(|it| Target::of(route, *it))
             {
                 let count = before.get(&target).copied().unwrap_or(0);
@@ -147,11 +148,27 @@ impl<'a> Probes<'a> {
             || is_public(address) && !is_in(&self.settings.isolation.cluster_networks)
     }
 
-    /// An address that is not probed passes.
-    pub(super) fn passes(&self, key: &WorkloadKey, route: &Route, address: IpAddr) -> bool {
-        let count = Target::of(route, address)
-            .and_then(|target| self.failures.lock().get(key)?.get(&target).copied());
-        count != Some(FAILURE_THRESHOLD)
+    /// An address that is not probed, as IPv6 is in a cluster without it, fails only if all probed addresses of its host fail.
+    pub(super) fn passes(
+        &self,
+        key: &WorkloadKey,
+        row: &Routed,
+        route: &Route,
+        address: IpAddr,
+    ) -> bool {
+        if route.probe.is_none() {
+            return true;
+        }
+        let failures = self.failures.lock();
+        let verdict = |address: &IpAddr| {
+            Some(*failures.get(key)?.get(&Target::of(route, *address)?)? != FAILURE_THRESHOLD)
+        };
+        verdict(&address).unwrap_or_else(|| {
+            let mut endpoints = row.hosts.values().filter_map(|host| host.endpoint(route));
+            let own = endpoints.find(|endpoint| endpoint.addresses.contains(&address));
+            own.and_then(|endpoint| endpoint.addresses.iter().filter_map(verdict).max())
+                .unwrap_or(true)
+        })
     }
 
     /// Waits for workloads with an address that has begun to fail or to pass.
