@@ -60,7 +60,7 @@ const OBJECTS_OF_A_FOUNDER: [&str; 24] = [
 ];
 
 /// The environment of a founder's container with `ci/found-values.yaml`, without variables that have `valueFrom`.
-const SETTINGS_OF_A_FOUNDER: [(&str, &str); 27] = [
+const SETTINGS_OF_A_FOUNDER: [(&str, &str); 28] = [
     ("HANSE_ADMIN_LISTEN", "[::]:7444"),
     ("HANSE_CAPACITY", "Measured"),
     ("HANSE_DATA_DIR", "/var/lib/hanse"),
@@ -84,6 +84,7 @@ const SETTINGS_OF_A_FOUNDER: [(&str, &str); 27] = [
     ("HANSE_GATEWAY_ADDRESS", "gateway.acme.example:7445"),
     ("HANSE_GATEWAY_NAME", "hanse-gateway"),
     ("HANSE_HEARTBEAT", "2s"),
+    ("HANSE_HOSTING_POLICY", "{}"),
     ("HANSE_JURISDICTION", "EU"),
     ("HANSE_JURISDICTIONS", "BALTICS=EE+LT+LV,DACH=AT+CH+DE"),
     ("HANSE_LABELS", "gpu=none,tier=1"),
