@@ -96,7 +96,6 @@ async fn an_owner_without_a_cluster_undoes_an_edit_and_accepts_a_loss() -> Resul
     fleet.kill(HOME).await?;
     fleet.join(SPARE, &file).await?;
     fleet.hanse(SPARE, &["cordon", SPARE]).await?;
-    fleet.create_namespaces(SPARE, &["shop"]).await?;
     fleet
         .await_words(SPARE, "files", "shop", "kubectl hanse accept-loss")
         .await?;
