@@ -9,6 +9,7 @@ const OTHERS: [&str; 2] = ["bergen", "riga"];
 const SPARE: &str = "amber-rescue";
 
 const IMAGE: &str = "{.spec.template.spec.containers[0].image}";
+const PLACED: &str = r#"{.status.conditions[?(@.type=="Placed")].message}"#;
 
 async fn federate(fleet: &mut Fleet) -> Result<()> {
     fleet.found(HOME).await?;
@@ -96,9 +97,12 @@ async fn an_owner_without_a_cluster_undoes_an_edit_and_accepts_a_loss() -> Resul
     fleet.kill(HOME).await?;
     fleet.join(SPARE, &file).await?;
     fleet.hanse(SPARE, &["cordon", SPARE]).await?;
-    fleet
-        .await_words(SPARE, "files", "shop", "kubectl hanse accept-loss")
-        .await?;
+    await_condition("the status names the remedy", 2 * SOON, async || {
+        let message = fleet.value(SPARE, "fwl/files", "shop", PLACED).await?;
+        ensure!(message.contains("kubectl hanse accept-loss"), "{message}");
+        Ok(())
+    })
+    .await?;
     fleet.hanse(SPARE, &["rollout", "undo", "shop/web"]).await?;
     await_image(&fleet, "app:1").await?;
     // These clusters have no volumes, so the command would wait in vain for a ready primary.
