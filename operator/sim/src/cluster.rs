@@ -112,9 +112,16 @@ impl Cluster {
     /// The workloads of which there are objects.
     #[must_use]
     pub fn hosted(&self) -> BTreeSet<WorkloadKey> {
-        self.objects("apps", "Deployment", |object| {
-            key_of(&object["metadata"]["annotations"][names::WORKLOAD_ANNOTATION])
-        })
+        let workload =
+            |object: &Value| key_of(&object["metadata"]["annotations"][names::WORKLOAD_ANNOTATION]);
+        let mut hosted: BTreeSet<_> = self.objects("apps", "Deployment", workload);
+        let group = crate::databases::GROUP;
+        let has_databases =
+            |store: &mut Store| store.kinds().iter().any(|kind| kind.group == group);
+        if self.api.with(has_databases) {
+            hosted.append(&mut self.objects(group, "Cluster", workload));
+        }
+        hosted
     }
 
     /// The workloads that have an inventory.

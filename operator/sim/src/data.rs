@@ -119,7 +119,7 @@ async fn keep_database(member: &SimulatedMember, api: &Api<FederatedWorkload>) {
         let found = api.get_opt(NAME).await;
         if matches!(found, Ok(None)) {
             let _ = api
-                .create(&PostParams::default(), &databases::workload())
+                .create(&PostParams::default(), &databases::workload(&member.owner))
                 .await;
         }
         let data = found.ok().flatten().and_then(|object| object.status?.data);

@@ -41,15 +41,19 @@ pub fn install(store: &mut Store) {
     });
 }
 
-pub(crate) fn workload() -> FederatedWorkload {
+/// The first owner's database has a hard stop and no other pod, so its failover waits for no fence.
+pub(crate) fn workload(owner: &str) -> FederatedWorkload {
     let cluster = json!({"apiVersion": format!("{GROUP}/v1"), "kind": "Cluster", "metadata": {"name": NAME}, "spec": {"instances": 1}});
     let pod = json!({"terminationGracePeriodSeconds": GRACE_MS / 1_000});
     let deployment = json!({
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": NAME}, "spec": {"replicas": 1, "template": {"spec": pod}},
     });
+    let is_alone = owner == OWNERS[0];
+    let mut manifests = vec![cluster];
+    manifests.extend((!is_alone).then_some(deployment));
     let spec = json!({
-        "manifests": [cluster, deployment], "placement": {"mode": "Single", "owners": OWNERS},
-        "failover": {"standby": 2, "fencing": "Sidecar"}, "data": {"driver": "CloudNativePG", "commit": "Quorum"},
+        "manifests": manifests, "placement": {"mode": "Single", "owners": OWNERS},
+        "failover": {"standby": 2, "fencing": "Sidecar", "hardStop": is_alone}, "data": {"driver": "CloudNativePG", "commit": "Quorum"},
     });
     FederatedWorkload::new(
         NAME,

@@ -109,7 +109,7 @@ fn nothing_runs_elsewhere(
     host: &MemberName,
 ) -> Checked {
     let running = state.removals.of(key).find(|(other, owed)| {
-        let ended = state.has_stopped(key, other);
+        let ended = state.has_stopped(key, other) || state.is_sealed_off(key, other, host);
         let stopped = ended && (owed.stops || owed.born != workload.born);
         *other != host && !owed.idle && !stopped
     });

@@ -10,7 +10,7 @@ use crate::{
 
 impl Workload {
     /// Whether every version that a host may still run has a hard stop.
-    fn stops_hard(&self) -> bool {
+    pub(super) fn stops_hard(&self) -> bool {
         self.spec.stops_hard() && self.longest_grace == 0
     }
 

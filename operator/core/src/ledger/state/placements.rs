@@ -142,7 +142,9 @@ impl State {
                     return Some(host);
                 }
                 let idle = self.removals.get(workload, host).is_some_and(|it| it.idle);
-                let stopped = self.has_stopped(workload, host) || is_on(Mutation::WaitForStop);
+                let stopped = self.has_stopped(workload, host)
+                    || self.is_sealed_off(workload, host, member)
+                    || is_on(Mutation::WaitForStop);
                 (host != member && !stopped && !idle).then_some(host)
             })
         })

@@ -105,6 +105,30 @@ impl State {
             .then(|| is_follower && quorum.has_all_writes(&row.member))
     }
 
+    /// Whether `member` may start without waiting for the fence in the lost `host`, because no follower acknowledges a commit of that host
+    /// any more. That proves nothing about other pods, or about a database that outlives its lease by a grace period.
+    pub(crate) fn is_sealed_off(
+        &self,
+        key: &WorkloadKey,
+        host: &MemberName,
+        member: &MemberName,
+    ) -> bool {
+        let (Some(lineage), Some(quorum)) = (self.lineage(key), self.quorum(key)) else {
+            return false;
+        };
+        let is_proven = if lineage.source == *host {
+            quorum.is_sealed && quorum.has_all_writes(member)
+        } else {
+            quorum.disposable.contains(host)
+        };
+        let workload = self.workloads.get(key);
+        is_proven
+            && !self.holds_lease(host)
+            && !self.is_given_up(key)
+            && !self.field_accepts_loss(key)
+            && workload.is_some_and(|row| row.stops_hard() && row.spec.runs_only_its_database())
+    }
+
     /// Whether the row makes a follower that has all writes and cannot host the source of a handover.
     pub(super) fn is_relay(&self, row: &PlacementChange) -> bool {
         let key = &row.workload;

@@ -54,6 +54,14 @@ impl State {
         let _ = self.fence(index, &lost);
     }
 
+    /// `ExpireLeases` alone.
+    #[cfg(test)]
+    pub(crate) fn suppose_expired(&mut self, member: &MemberName) {
+        let (index, held) = (self.next_index(), self.members[member].lease.epoch());
+        self.expire_leases(index, &[(member.clone(), held)].into())
+            .unwrap();
+    }
+
     /// `RenewLeases`.
     #[cfg(test)]
     pub(crate) fn suppose_back(&mut self, member: &MemberName) {

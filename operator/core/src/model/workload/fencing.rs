@@ -51,6 +51,14 @@ impl WorkloadSpec {
         self.has_fences() && self.failover.hard_stop
     }
 
+    /// Whether no object but the data driver's object can have pods.
+    pub(crate) fn runs_only_its_database(&self) -> bool {
+        let mut manifests = self.manifests.iter();
+        manifests.all(|manifest| {
+            self.is_driven(manifest) || manifest.group_kind().stop() == Some(Stop::Nothing)
+        })
+    }
+
     /// A promise that cannot be kept is refused.
     pub(super) fn check_fencing(&self) -> Result<(), SpecError> {
         if !self.has_fences() {

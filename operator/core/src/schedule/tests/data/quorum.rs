@@ -148,6 +148,35 @@ fn the_highest_of_all_sealed_followers_starts_and_no_leader_can_choose_another()
 }
 
 #[test]
+fn only_a_sealed_database_with_a_hard_stop_and_no_other_pod_starts_before_the_fence() {
+    let login = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "login"}});
+    let pooler = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "pooler"}, "spec": {"replicas": 1}});
+    let lost = Reason::MemberLost {
+        member: name("acme-1"),
+    };
+    for (has_hard_stop, other, starts) in [
+        (true, &login, true),
+        (false, &login, false),
+        (true, &pooler, false),
+    ] {
+        let mut federation = Federation::with_quorum();
+        let workload = federation.state.workloads.get_mut(&key()).unwrap();
+        let spec = Arc::make_mut(&mut workload.spec);
+        spec.failover.hard_stop = has_hard_stop;
+        spec.manifests.push(other.clone().try_into().unwrap());
+        workload.longest_grace = spec.grace_seconds();
+        federation.in_ledger(|state| state.suppose_expired(&name("acme-1")));
+        federation.attest("acme-2", 70);
+        assert!(!federation.admits("acme-2", &lost));
+        federation.attest("acme-3", 71);
+        assert!(!federation.admits("acme-2", &lost));
+        assert_eq!(federation.admits("acme-3", &lost), starts);
+        assert_eq!(federation.step(), "acme-1 - (acme-1 was lost)");
+        assert_eq!(federation.step().starts_with("acme-3 "), starts);
+    }
+}
+
+#[test]
 fn a_follower_with_all_writes_that_cannot_host_hands_them_over() {
     let mut federation = Federation::with_quorum();
     federation.schedule("acme-3", Scheduling::Cordoned);
