@@ -8,8 +8,9 @@ use crate::real::{Machine, RealFleet};
 
 const ROUNDS: usize = 5;
 
-/// That directory is a mount of the node's disk, on which the pods' volumes are too.
-const PRELUDE: &str = "set -e; PATH=/usr/lib/postgresql/15/bin:$PATH; cd /run/plain";
+/// That directory is a mount of the node's disk, on which the pods' volumes are too. Only one server has TLS, so no client uses it.
+const PRELUDE: &str =
+    "set -e; export PGSSLMODE=disable; PATH=/usr/lib/postgresql/15/bin:$PATH; cd /run/plain";
 
 /// The medians of the rounds' mean latencies, in milliseconds.
 #[derive(Debug, Serialize)]
@@ -18,6 +19,10 @@ pub struct Latency {
     pub quorum_ms: f64,
     /// Directly between the nodes.
     pub plain_ms: f64,
+    /// In Hanse's primary without the wait for a follower.
+    pub local_ms: f64,
+    /// In the plain primary without the wait for a standby.
+    pub plain_local_ms: f64,
 }
 
 /// The primary of the database has to be in the home.
@@ -31,7 +36,6 @@ pub(super) async fn compare(fleet: &RealFleet) -> Result<Latency> {
         format!("-h {} -U app app", pod.trim()),
         "-h 127.0.0.1 -p 5544 postgres".to_owned(),
     ];
-    let mut rounds = [Vec::new(), Vec::new()];
     for target in &targets {
         as_postgres(
             home,
@@ -39,10 +43,12 @@ pub(super) async fn compare(fleet: &RealFleet) -> Result<Latency> {
         )
         .await?;
     }
+    let cases = ["on", "local"].map(|commit| targets.each_ref().map(|target| (commit, target)));
+    let mut rounds: [Vec<f64>; 4] = Default::default();
     for _ in 0..ROUNDS {
-        for (target, latencies) in targets.iter().zip(&mut rounds) {
+        for ((commit, target), latencies) in cases.as_flattened().iter().zip(&mut rounds) {
             let script = format!(
-                "echo 'INSERT INTO latency VALUES (1)' | pgbench --no-vacuum --time=2 --file=- {target}"
+                "echo 'INSERT INTO latency VALUES (1)' | PGOPTIONS=--synchronous_commit={commit} pgbench --no-vacuum --time=2 --file=- {target}"
             );
             let said = as_postgres(home, &script).await?;
             let line = said
@@ -54,13 +60,15 @@ pub(super) async fn compare(fleet: &RealFleet) -> Result<Latency> {
     for machine in &fleet.machines {
         as_postgres(machine, "pg_ctl stop --pgdata=data --mode=immediate").await?;
     }
-    let [quorum_ms, plain_ms] = rounds.map(|mut latencies| {
+    let [quorum_ms, plain_ms, local_ms, plain_local_ms] = rounds.map(|mut latencies| {
         latencies.sort_by(f64::total_cmp);
         latencies[ROUNDS / 2]
     });
     Ok(Latency {
         quorum_ms,
         plain_ms,
+        local_ms,
+        plain_local_ms,
     })
 }
 
