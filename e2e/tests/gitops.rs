@@ -1,8 +1,12 @@
 //! Two clusters of one owner apply one repository at different moments, as Argo CD and Flux do: server-side, forced, and again and again.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use hanse_crds::Lease;
-use hanse_e2e::{Fleet, MemberPlan, SOON, Workload, await_condition, workspace::WorkDir};
+use hanse_e2e::{
+    Fleet, MemberPlan, SOON, Workload, await_condition, hold_condition, workspace::WorkDir,
+};
 use serde_json::json;
 
 const FIRST: &str = "bergen";
@@ -19,6 +23,9 @@ const SITE: Workload = Workload {
 /// Each cluster of the owner has it. The ledger's copy names its source, so it never equals the file.
 const SHARED: &str = "{apiVersion: v1, kind: Secret, metadata: {name: shared, namespace: default, labels: {hanse.dev/shareable: 'true'}}, stringData: {key: value}}";
 
+/// This commit adds a claim.
+const FIRST_WITH_CLAIM: u32 = 10;
+
 /// Applies a commit. Only commit 1 has `adopt`, so later commits remove a field.
 async fn sync(fleet: &Fleet, member: &str, commit: u32) -> Result<()> {
     let mut workload = json!({
@@ -32,6 +39,12 @@ async fn sync(fleet: &Fleet, member: &str, commit: u32) -> Result<()> {
     });
     if commit == 1 {
         workload["spec"]["adopt"] = json!("IfUnchanged");
+    }
+    if commit >= FIRST_WITH_CLAIM
+        && let Some(manifests) = workload["spec"]["manifests"].as_array_mut()
+    {
+        let claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}});
+        manifests.push(json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "site"}, "spec": claim}));
     }
     let directory = WorkDir::create("gitops-commit")?;
     let file = directory.path().join("site.json");
@@ -161,11 +174,7 @@ async fn two_clusters_apply_one_repository_and_the_second_takes_over() -> Result
     await_verdict(&fleet, SECOND, "Superseded").await?;
     publish(&fleet, FIRST, SECOND, 6).await?;
     fleet.kill(FIRST).await?;
-    let is_lost = async || {
-        ensure!(fleet.lease(SECOND, FIRST).await? == Some(Lease::Lost));
-        Ok(())
-    };
-    await_condition("the first is lost", SOON, is_lost).await?;
+    await_loss_of_the_first(&fleet).await?;
     sync_without_effect(&fleet, SECOND, 5, "Superseded").await?;
     sync(&fleet, SECOND, 7).await?;
     await_running(&fleet, 7).await?;
@@ -180,15 +189,49 @@ async fn two_clusters_apply_one_repository_and_the_second_takes_over() -> Result
     fleet.restart(SECOND).await?;
     await_verdict(&fleet, SECOND, "Superseded").await?;
 
+    a_skipped_commit_prunes_no_claim(&mut fleet).await?;
     a_lagging_cluster_does_not_bring_a_pruned_workload_back(&fleet).await?;
     fleet.end().await
+}
+
+async fn await_loss_of_the_first(fleet: &Fleet) -> Result<()> {
+    let is_lost = async || {
+        ensure!(fleet.lease(SECOND, FIRST).await? == Some(Lease::Lost));
+        Ok(())
+    };
+    Ok(await_condition("the first is lost", SOON, is_lost).await?)
+}
+
+async fn a_skipped_commit_prunes_no_claim(fleet: &mut Fleet) -> Result<()> {
+    sync_without_effect(fleet, SECOND, FIRST_WITH_CLAIM - 1, "WaitingForHome").await?;
+    publish(fleet, FIRST, SECOND, FIRST_WITH_CLAIM).await?;
+    let claim = "{.metadata.uid} {.metadata.deletionTimestamp}";
+    let exists = async || {
+        let found = fleet.value(SECOND, "pvc/site", "default", claim).await?;
+        ensure!(!found.trim().is_empty(), "no claim exists");
+        Ok(found)
+    };
+    let before = await_condition("the claim exists", SOON, exists).await?;
+    fleet.kill(FIRST).await?;
+    await_loss_of_the_first(fleet).await?;
+    let stays = async || {
+        let found = fleet.value(SECOND, "pvc/site", "default", claim).await?;
+        ensure!(found == before, "the claim is '{found}'");
+        Ok(())
+    };
+    hold_condition("the claim stays", Duration::from_secs(3), stays).await?;
+    await_verdict(fleet, SECOND, "WaitingForHome").await?;
+    sync(fleet, SECOND, FIRST_WITH_CLAIM + 1).await?;
+    await_running(fleet, FIRST_WITH_CLAIM + 1).await?;
+    fleet.restart(FIRST).await?;
+    await_verdict(fleet, FIRST, "Superseded").await
 }
 
 async fn a_lagging_cluster_does_not_bring_a_pruned_workload_back(fleet: &Fleet) -> Result<()> {
     let prune = ["delete", "fwl/site", "--timeout=60s"];
     fleet.kubectl(FIRST, &prune).await?;
     await_verdict(fleet, SECOND, "DeletedElsewhere").await?;
-    sync(fleet, SECOND, 8).await?;
+    sync(fleet, SECOND, FIRST_WITH_CLAIM + 1).await?;
     await_verdict(fleet, SECOND, "DeletedElsewhere").await?;
     let status = fleet.hanse(SECOND, &["status"]).await?;
     ensure!(

@@ -70,8 +70,9 @@ impl Divergence {
     pub(crate) fn message(&self) -> String {
         match self {
             Self::WaitingForHome(home) => format!(
-                "this version is not applied yet: member '{home}' applies the repository. This cluster takes over if that member is lost, or is idle for {} minutes before and after a commit",
-                HOME_APPLIES_WITHIN.as_secs() / 60
+                "this version is not applied yet: member '{home}' applies the repository. This cluster takes over if that member is lost, or is idle for {minutes} minutes before and after a commit. \
+                 A commit that removes a volume or a custom object takes over only if it arrives {minutes} minutes after the running version: commit again",
+                minutes = HOME_APPLIES_WITHIN.as_secs() / 60
             ),
             Self::Superseded(home) => format!(
                 "a later version from member '{home}' is running: sync the repository in this cluster"
@@ -93,6 +94,17 @@ pub(crate) struct Lag {
     ledger: Option<(Option<Digest>, Instant)>,
     /// The object's `metadata.generation` that waits, and since when.
     edit: Option<(i64, Instant)>,
+}
+
+/// The condition under which this cluster proposes an edit that the ledger has not had.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Takeover {
+    /// No other member is a living home.
+    Now,
+    /// The home is lost, and the edit would delete data. An older commit that the home skipped must not do that.
+    IfNewer,
+    /// The home lives.
+    WhenIdle,
 }
 
 /// The next step for an edit that the ledger has not had.
@@ -196,14 +208,19 @@ impl Lag {
     }
 
     /// `edit` is the object's generation.
-    pub(super) fn turn(&mut self, edit: i64, is_home_lost: bool, now: Instant) -> Turn {
+    pub(super) fn turn(&mut self, edit: i64, takeover: Takeover, now: Instant) -> Turn {
         let edited = first_seen(&mut self.edit, edit, now);
         // An edit from about the time of the ledger's version may be an older commit that the home skipped.
         let is_newer = self
             .ledger
             .is_some_and(|(_, changed)| changed + HOME_APPLIES_WITHIN <= edited);
         let rest = HOME_APPLIES_WITHIN.saturating_sub(now - edited);
-        if is_home_lost || is_newer && rest.is_zero() {
+        let takes_over = match takeover {
+            Takeover::Now => true,
+            Takeover::IfNewer => is_newer,
+            Takeover::WhenIdle => is_newer && rest.is_zero(),
+        };
+        if takes_over {
             Turn::TakeOver
         } else {
             Turn::Wait(is_newer.then_some(rest))
@@ -238,12 +255,22 @@ mod tests {
         let start = Instant::now();
         let at = |minutes: u32| start + minutes * MINUTE;
         lag.catch_up(&version(7, false), true, at(0));
-        assert_eq!(lag.turn(2, false, at(10)), Turn::Wait(Some(10 * MINUTE)));
+        assert_eq!(
+            lag.turn(2, Takeover::WhenIdle, at(10)),
+            Turn::Wait(Some(10 * MINUTE))
+        );
         lag.note_version(&version(8, false), at(15));
-        assert_eq!(lag.turn(2, false, at(19)), Turn::Wait(Some(MINUTE)));
-        assert_eq!(lag.turn(2, false, at(20)), Turn::TakeOver);
-        assert_eq!(lag.turn(3, false, at(21)), Turn::Wait(Some(10 * MINUTE)));
-        assert_eq!(lag.turn(3, true, at(21)), Turn::TakeOver);
+        assert_eq!(
+            lag.turn(2, Takeover::WhenIdle, at(19)),
+            Turn::Wait(Some(MINUTE))
+        );
+        assert_eq!(lag.turn(2, Takeover::WhenIdle, at(20)), Turn::TakeOver);
+        assert_eq!(
+            lag.turn(3, Takeover::WhenIdle, at(21)),
+            Turn::Wait(Some(10 * MINUTE))
+        );
+        assert_eq!(lag.turn(3, Takeover::Now, at(21)), Turn::TakeOver);
+        assert_eq!(lag.turn(3, Takeover::IfNewer, at(21)), Turn::TakeOver);
     }
 
     #[tokio::test]
@@ -252,18 +279,19 @@ mod tests {
         let at = |minutes: u32| start + minutes * MINUTE;
         let mut overtaken = Lag::default();
         overtaken.catch_up(&version(7, false), true, at(0));
-        overtaken.turn(2, false, at(30));
+        overtaken.turn(2, Takeover::WhenIdle, at(30));
         overtaken.note_version(&version(8, true), at(31));
         // Also the state after a restart.
         let mut late = Lag::default();
         late.note_version(&version(8, true), at(31));
-        late.turn(2, false, at(32));
+        late.turn(2, Takeover::WhenIdle, at(32));
         let mut deleted = Lag::default();
         deleted.note_deletion(at(31));
-        deleted.turn(2, false, at(32));
+        deleted.turn(2, Takeover::WhenIdle, at(32));
         for mut lag in [overtaken, late, deleted] {
-            assert_eq!(lag.turn(2, false, at(600)), Turn::Wait(None));
-            assert_eq!(lag.turn(2, true, at(600)), Turn::TakeOver);
+            assert_eq!(lag.turn(2, Takeover::WhenIdle, at(600)), Turn::Wait(None));
+            assert_eq!(lag.turn(2, Takeover::IfNewer, at(600)), Turn::Wait(None));
+            assert_eq!(lag.turn(2, Takeover::Now, at(600)), Turn::TakeOver);
         }
     }
 

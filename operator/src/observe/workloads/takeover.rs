@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::{
     Observer, RETRY,
     edit::{Decision, Facts, Synced},
-    gitops::{self, Action, Divergence, Version},
+    gitops::{self, Action, Divergence, Takeover, Version},
     object_key,
     round::{Round, RoundError, Step},
 };
@@ -56,7 +56,7 @@ impl Observer<'_> {
             if gitops::is_recorded(object) {
                 return Some(Version::Recorded);
             }
-            return Some(self.new_version(round, object, false));
+            return Some(self.new_version(round, object, Takeover::WhenIdle));
         };
         if !self.is_proven_version(round, slice, owned).await {
             return None;
@@ -78,8 +78,16 @@ impl Observer<'_> {
             .members
             .get(&owned.home)
             .is_some_and(|row| row.lease.is_held());
-        let has_other_home = is_held && owned.home != self.cluster.member;
-        Some(self.new_version(round, object, !has_other_home))
+        let takeover = if owned.home == self.cluster.member {
+            Takeover::Now
+        } else if is_held {
+            Takeover::WhenIdle
+        } else if spec.removes_data_of(&owned.spec) {
+            Takeover::IfNewer
+        } else {
+            Takeover::Now
+        };
+        Some(self.new_version(round, object, takeover))
     }
 
     /// The version of an edit that the ledger has not had. The first call for an edit starts its waiting time.
@@ -87,10 +95,10 @@ impl Observer<'_> {
         &self,
         round: &Round<'_>,
         object: &FederatedWorkload,
-        is_home_lost: bool,
+        takeover: Takeover,
     ) -> Version {
         let mut lag = self.memories.recall(round.at, round.object).lag;
-        let turn = lag.turn(gitops::generation(object), is_home_lost, Instant::now());
+        let turn = lag.turn(gitops::generation(object), takeover, Instant::now());
         round.remember(|memory| memory.lag = lag);
         Version::New(turn)
     }

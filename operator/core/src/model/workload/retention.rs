@@ -1,5 +1,7 @@
 //! The objects that a host must not delete: external resources, and objects with a keep-annotation of Helm, Argo CD or Flux.
 
+use std::collections::BTreeSet;
+
 use super::{GroupKind, Manifest, SpecError, Stop, WorkloadSpec, references};
 
 /// Marks a claim that Hanse makes from the template of a `StatefulSet`. An existing claim of that name is used as it is.
@@ -71,6 +73,22 @@ impl WorkloadSpec {
             && secret.is_none_or(|secret| {
                 !read.any(|it| it.group_kind.kind == "Secret" && it.name == secret)
             })
+    }
+
+    /// Whether an edit from `running` to this specification removes an object that may hold data.
+    #[must_use]
+    pub fn removes_data_of(&self, running: &Self) -> bool {
+        let kept: BTreeSet<_> = self.manifests.iter().map(Manifest::id).collect();
+        running.manifests.iter().any(|manifest| {
+            let kind = manifest.group_kind();
+            let may_hold_data = kind.is_volume()
+                || kind.is_custom()
+                || kind.is("", "Namespace")
+                || manifest.defines().is_some()
+                || manifest.has_claims()
+                || manifest.is_external();
+            may_hold_data && !kept.contains(&manifest.id())
+        })
     }
 }
 
