@@ -112,10 +112,8 @@ async fn federate(fleet: &Fleet) -> Result<()> {
         .await
 }
 
-async fn join_and_leave_without_a_trace(fleet: &mut Fleet) -> Result<()> {
-    for member in [SOURCE, OTHER] {
-        fleet.create_namespaces(member, &["shop"]).await?;
-    }
+async fn prepare_the_source(fleet: &Fleet) -> Result<()> {
+    fleet.create_namespaces(SOURCE, &["shop"]).await?;
     fleet
         .kubectl(
             SOURCE,
@@ -135,7 +133,13 @@ async fn join_and_leave_without_a_trace(fleet: &mut Fleet) -> Result<()> {
                 "--from-literal=key=outside",
             ],
         )
-        .await?;
+        .await
+        .map(drop)
+}
+
+async fn join_and_leave_without_a_trace(fleet: &mut Fleet) -> Result<()> {
+    fleet.create_namespaces(OTHER, &["shop"]).await?;
+    prepare_the_source(fleet).await?;
     helm(fleet, &[]).await?;
     fleet
         .await_value(
@@ -307,5 +311,72 @@ async fn two_clusters_and_a_witness_keep_a_running_release_through_the_loss_of_e
             .filter(|line| line.starts_with("Rss"))
             .collect::<Vec<_>>()
     );
+    fleet.end().await
+}
+
+/// The chart's admission policy, and two volumes that bind only when the scheduler has chosen a node.
+async fn install_hold_and_volumes(fleet: &mut Fleet) -> Result<()> {
+    let chart = workspace::root().join("charts/hanse");
+    let template = [
+        "template",
+        "hanse",
+        &chart.to_string_lossy(),
+        "--set=member.name=any,member.owner=any,federation.found=true,rbac.sources=true",
+        "--show-only=templates/hold.yaml",
+    ];
+    let policy = fleet.cluster(SOURCE)?.helm(&template).await?;
+    fleet.apply_yaml(SOURCE, &policy).await?;
+    let class = json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "kubernetes.io/no-provisioner",
+        "metadata": {"name": "disks", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+        "volumeBindingMode": "WaitForFirstConsumer",
+    });
+    fleet.apply_yaml(SOURCE, &class.to_string()).await?;
+    for name in ["first", "second"] {
+        let spec = json!({"storageClassName": "disks", "capacity": {"storage": "2Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/disk"}});
+        let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec});
+        fleet.apply_yaml(SOURCE, &volume.to_string()).await?;
+    }
+    Ok(())
+}
+
+/// Waits until the application's pod and the mover are the only pods, and run on one node. Returns that node.
+async fn await_common_node(fleet: &Fleet) -> Result<String> {
+    let places = "jsonpath={range .items[*]}{.status.phase} {.spec.nodeName}{'\\n'}{end}";
+    let common = await_condition("the mover runs beside the application", SOON, async || {
+        let get = ["get", "pods", "-n", "shop", "-o", places];
+        let listed = fleet.kubectl(SOURCE, &get).await?;
+        let pods: Vec<_> = listed.lines().collect();
+        ensure!(pods.len() == 2 && pods[0] == pods[1], "{pods:?}");
+        let node = pods[0].strip_prefix("Running ");
+        node.map(str::to_owned).context(listed.clone())
+    });
+    Ok(common.await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run rare` runs it"]
+async fn the_mover_follows_the_application_off_a_drained_node() -> Result<()> {
+    let mut plan = MemberPlan::new(SOURCE);
+    plan.chart_values.push("rbac.sources=true".to_owned());
+    let mut fleet = Fleet::federated("drained-source", [plan]).await?;
+    install_hold_and_volumes(&mut fleet).await?;
+    prepare_the_source(&fleet).await?;
+    helm(&mut fleet, &["--set=volume=true,replicas=1", "--wait"]).await?;
+    let federate = ["federate", "wiki", "-n", "shop", "--helm-release=wiki"];
+    let workload = fleet.hanse(SOURCE, &federate).await?;
+    fleet.apply_yaml(SOURCE, &workload).await?;
+    let mut node = await_common_node(&fleet).await?;
+    // The first drain has two nodes to choose from, and the second drain leaves one node.
+    for _ in 0..2 {
+        fleet.kubectl(SOURCE, &["drain", &node]).await?;
+        let next = await_common_node(&fleet).await?;
+        assert_ne!(next, node);
+        node = next;
+    }
+    let phases = "jsonpath={.items[*].status.phase}";
+    let get = ["get", "pvc", "-n", "shop", "-o", phases];
+    assert_eq!(fleet.kubectl(SOURCE, &get).await?, "Bound Bound");
+    fleet.await_ready(SOURCE, "wiki", "shop").await?;
     fleet.end().await
 }

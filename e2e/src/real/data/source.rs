@@ -5,10 +5,11 @@ use std::{
     io::{self, Write as _},
 };
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
+use k8s_openapi::jiff::Timestamp;
 use tokio::process::Command;
 
-use super::{Clients, Drill, HOME, Outcomes, Store, shop};
+use super::{Clients, Drill, HOME, Outcomes, Store, as_of, copy_in, shop};
 use crate::{
     Binaries,
     condition::{SOON, await_condition, hold_condition},
@@ -40,6 +41,22 @@ const TITLE: &str =
 /// A pod of a hook that would migrate the files.
 const RUN_A_HOOK: &str = r#"kubectl -n shop run hook --image=registry.example/pod:1 \
     --overrides='{"spec": {"volumes": [{"name": "pages", "persistentVolumeClaim": {"claimName": "wiki"}}]}}'"#;
+
+/// Ten syncs as Flux makes them. Without force, a field that Hanse had changed would be a conflict.
+const SYNC_TEN_TIMES: &str = "helm get manifest wiki -n shop > release.yaml
+    for sync in $(seq 10); do kubectl -n shop apply --server-side --field-manager=kustomize-controller -f release.yaml; done";
+
+/// Each change makes the controller try a pod, and each denial doubles its backoff: up to 16 minutes, as after a hold of hours.
+const RAISE_THE_BACKOFF: &str = "for attempt in $(seq 25); do kubectl -n shop annotate replicasets -l app=wiki --overwrite attempt=$attempt; done";
+
+/// Prints the directory of the application's volume on its node.
+const FIND_VOLUME: &str = "kubectl get pv \"$(kubectl -n shop get pvc wiki -o jsonpath={.spec.volumeName})\" -o jsonpath={..path}";
+
+/// A rule without a target only counts. Each copy is the answer of a gateway.
+const COUNT_COPIES: &str = "iptables -t raw -I PREROUTING 1 -p tcp --sport 7445";
+const COPIED_BYTES: &str = "iptables -t raw -nvxL PREROUTING 1 | awk '{print $2}'";
+
+const LARGE_FILE_BYTES: u64 = 64 << 20;
 
 /// Runs all events.
 pub async fn run() -> Result<Outcomes> {
@@ -88,9 +105,9 @@ pub async fn run() -> Result<Outcomes> {
         .await?;
     drill.await_copies(SOURCE, &[HOME], "Current").await?;
     drill.judge("return", &[shop::CUSTOMER], None).await?;
+    drill.print_wait_for_the_pod().await?;
 
-    drill.prove_a_failover("shop/wiki").await?;
-    drill.await_copies(SOURCE, &[HOME], "Current").await?;
+    Box::pin(drill.prove_a_failover_with_a_large_file()).await?;
     drill.judge("drill", &[shop::CUSTOMER], None).await?;
 
     let pods = drill.shell(SOURCE, PODS).await?;
@@ -160,6 +177,21 @@ impl Drill {
         self.shell(SOURCE, &upgrade).await.map(drop)
     }
 
+    /// Prints the time from the end of the hold until the pod exists. A creation time has whole seconds.
+    async fn print_wait_for_the_pod(&self) -> Result<()> {
+        let get = r"kubectl -n shop get replicasets,pods -l app=wiki -o jsonpath='{..hanse\.dev/released} {.items[-1].metadata.creationTimestamp}'";
+        let times = self.shell(SOURCE, get).await?;
+        let mut times = times.split_whitespace();
+        let created: Timestamp = times.next_back().unwrap_or_default().parse()?;
+        let released_ms = times.filter_map(|time| time.parse::<i64>().ok()).max();
+        let released_ms = released_ms.context("no ReplicaSet was released")?;
+        let wait_s = created.as_second() - released_ms / 1_000;
+        Ok(writeln!(
+            io::stderr(),
+            "the pod exists {wait_s} s after the hold"
+        )?)
+    }
+
     async fn prove_a_failover(&self, workload: &str) -> Result<()> {
         let fwl = format!("fwl -n {}", workload.replace('/', " "));
         let script = format!(
@@ -169,6 +201,40 @@ impl Drill {
         let report = self.shell(SOURCE, &script).await?;
         writeln!(io::stderr(), "{report}")?;
         ensure!(!report.contains("not probed"), "{report}");
+        Ok(())
+    }
+
+    /// A drill hands the data over twice, and sends only the changed chunks.
+    async fn prove_a_failover_with_a_large_file(&self) -> Result<()> {
+        let copied =
+            async || -> Result<u64> { Ok(self.shell(SOURCE, COPIED_BYTES).await?.trim().parse()?) };
+        self.shell(SOURCE, COUNT_COPIES).await?;
+        let volume = self.shell(SOURCE, FIND_VOLUME).await?;
+        let write = format!(
+            "head -c {LARGE_FILE_BYTES} /dev/urandom > '{}/large'",
+            volume.trim()
+        );
+        let source = self.fleet.machine(SOURCE)?;
+        source.on_node(&["sh", "-c", &write]).await?;
+        let written = Timestamp::now();
+        await_condition("the follower has the large file", SOON, async || {
+            let status = self.status(WIKI).await?;
+            ensure!(as_of(copy_in(&status, HOME)?)? > written, "{status}");
+            Ok(())
+        })
+        .await?;
+        let first_copy = copied().await?;
+        self.prove_a_failover("shop/wiki").await?;
+        self.await_copies(SOURCE, &[HOME], "Current").await?;
+        let in_drill = copied().await? - first_copy;
+        writeln!(
+            io::stderr(),
+            "the first copy took {first_copy} bytes, and the drill {in_drill}"
+        )?;
+        ensure!(
+            first_copy >= LARGE_FILE_BYTES && in_drill < LARGE_FILE_BYTES / 4,
+            "the drill has sent unchanged chunks"
+        );
         Ok(())
     }
 
@@ -270,11 +336,13 @@ impl Drill {
         self.shell(SOURCE, faster).await.map(drop)
     }
 
-    /// While lubeck is the primary, neither an upgrade nor a hook starts a pod in the source, and the upgrade reaches lubeck.
+    /// While lubeck is the primary, no upgrade, sync or hook starts a pod in the source, and the upgrade reaches lubeck.
     async fn stay_held(&self) -> Result<()> {
         self.await_copies(HOME, &[SOURCE], "Current").await?;
         self.upgrade("third").await?;
         self.await_output(HOME, TITLE, "third").await?;
+        self.shell(SOURCE, SYNC_TEN_TIMES).await?;
+        self.shell(SOURCE, RAISE_THE_BACKOFF).await?;
         let hook = self.shell(SOURCE, RUN_A_HOOK).await;
         ensure!(
             hook.as_ref()
