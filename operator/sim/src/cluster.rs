@@ -106,22 +106,39 @@ impl Cluster {
     pub fn running(&self) -> BTreeMap<WorkloadKey, u32> {
         let running = self.pods.values().filter(|pods| pods.running > 0);
         let counts = running.filter_map(|pods| Some((pods.workload.clone()?, pods.running)));
-        counts.collect()
+        let mut counts: BTreeMap<_, _> = counts.collect();
+        // A primary database counts as one replica in a workload without a Deployment.
+        let primaries = self.databases(|cluster| cluster["spec"]["replica"]["enabled"] == false);
+        let alone = &primaries - &self.deployed();
+        counts.extend(alone.into_iter().map(|key| (key, 1)));
+        counts
     }
 
     /// The workloads of which there are objects.
     #[must_use]
     pub fn hosted(&self) -> BTreeSet<WorkloadKey> {
-        let workload =
-            |object: &Value| key_of(&object["metadata"]["annotations"][names::WORKLOAD_ANNOTATION]);
-        let mut hosted: BTreeSet<_> = self.objects("apps", "Deployment", workload);
-        let group = crate::databases::GROUP;
-        let has_databases =
-            |store: &mut Store| store.kinds().iter().any(|kind| kind.group == group);
-        if self.api.with(has_databases) {
-            hosted.append(&mut self.objects(group, "Cluster", workload));
-        }
-        hosted
+        &self.deployed() | &self.databases(|_| true)
+    }
+
+    fn deployed(&self) -> BTreeSet<WorkloadKey> {
+        self.objects("apps", "Deployment", |object| {
+            key_of(&object["metadata"]["annotations"][names::WORKLOAD_ANNOTATION])
+        })
+    }
+
+    /// The workloads with a `Cluster` that satisfies `counts`.
+    fn databases(&self, counts: impl Fn(&Value) -> bool) -> BTreeSet<WorkloadKey> {
+        let group = self.api.with(|store| {
+            let kind = store.kinds().iter().find(|kind| kind.kind == "Cluster");
+            kind.map(|kind| kind.group.clone())
+        });
+        let Some(group) = group else {
+            return BTreeSet::new();
+        };
+        self.objects(&group, "Cluster", |object| {
+            key_of(&object["metadata"]["annotations"][names::WORKLOAD_ANNOTATION])
+                .filter(|_| counts(object))
+        })
     }
 
     /// The workloads that have an inventory.
