@@ -44,6 +44,8 @@ mod fence;
 mod founding;
 #[path = "gitops.rs"]
 mod gitops;
+#[path = "https.rs"]
+mod https;
 #[path = "interface.rs"]
 mod interface;
 #[path = "lifecycle.rs"]

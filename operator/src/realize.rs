@@ -15,6 +15,7 @@
 //! |---|---|
 //! | [`metrics`] | the metrics of rounds |
 //! | [`objects`] | reads, writes and watches this cluster's objects, and stores the inventories |
+//! | [`acme`] | stores the DNS-01 challenges of ACME clients |
 //! | [`ledger`] | reads the slice and the lease, and proposes confirmations |
 //! | [`build`] | verifies a placement and builds its objects, without IO |
 //! | [`state`] | holds this process's memory of each workload |
@@ -40,6 +41,7 @@
 //! the slice stays. Only a guest whose notice has run out ends without the ledger.
 //! A `Single` workload is stopped when this member's lease ends, by a timer that needs no other member.
 
+mod acme;
 mod apply;
 mod build;
 mod bundles;
@@ -63,5 +65,6 @@ mod state;
 mod status;
 mod trial;
 
+pub(crate) use acme::acme_routes;
 pub use metrics::RealizeMetrics;
 pub use run::run;

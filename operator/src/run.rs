@@ -35,7 +35,7 @@ use crate::{
         readiness::{self, Readiness},
     },
     peer::{Credentials, Peers},
-    realize::RealizeMetrics,
+    realize::{RealizeMetrics, acme_routes},
     replicate::{ledger::Ledger, volume::Replicas},
     settings::{Entry, Settings},
     uplink::{self, LocalVoter, Uplink, UplinkMetrics, UplinkSettings},
@@ -360,8 +360,10 @@ async fn probes(
     let listening = environment.network.listen(address).await;
     let listener = listening
         .with_context(|| format!("failed to listen on {address} for probes and metrics"))?;
+    let client = environment.kubernetes.clone();
+    let acme = client.map(|client| acme_routes(client, &settings.namespace, &environment.clock));
     Ok(async move {
-        admin::serve(listener, admin, stop).await;
+        admin::serve_with(listener, admin, acme.unwrap_or_default(), stop).await;
         Ok(())
     })
 }

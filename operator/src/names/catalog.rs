@@ -1,11 +1,13 @@
 //! The verified contents of this member's zones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
-    traffic::{Directory, Listing},
+    id::WorkloadKey,
+    traffic::{Challenges, Directory, Listing},
     zone::Zones,
 };
+use imbl::OrdMap;
 use tokio::time::Instant;
 
 /// The zones at one moment.
@@ -13,6 +15,8 @@ use tokio::time::Instant;
 pub(crate) struct Catalog {
     pub(super) zones: Zones,
     pub(super) directory: Directory,
+    /// The pending ACME challenges of each workload that has any.
+    pub(super) challenges: OrdMap<WorkloadKey, Challenges>,
     /// The NS records of each zone whose names the leader sends.
     pub(super) name_servers: BTreeMap<String, Vec<String>>,
     /// The names that the leader has sent for new workloads, and that are not certified yet.
@@ -30,6 +34,12 @@ impl Catalog {
             zones,
             ..Self::default()
         }
+    }
+
+    /// The TXT values of `_acme-challenge.NAME`, from the hosts of the workload that has `name`.
+    pub(super) fn challenges_for(&self, name: &str) -> Option<&BTreeSet<String>> {
+        let workload = self.directory.workload_for_challenges(name)?;
+        self.challenges.get(workload)?.get(name)
     }
 
     /// Whether the answer for `name` may change with the certificate of another name.

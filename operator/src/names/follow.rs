@@ -162,7 +162,12 @@ impl Follower<'_> {
             }
         }
         self.probes.aim(&key, row.as_ref());
+        self.catalog.challenges.remove(&key);
         let Some(row) = row else { return };
+        let challenges = row.challenges();
+        if !challenges.is_empty() {
+            self.catalog.challenges.insert(key.clone(), challenges);
+        }
         for route in row
             .claim
             .routes

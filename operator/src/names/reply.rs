@@ -5,7 +5,7 @@ use hickory_proto::{
     op::{Edns, Header, Message, MessageType, OpCode, Query, ResponseCode},
     rr::{
         DNSClass, Name, RData, Record, RecordType,
-        rdata::{CNAME, NS, SOA},
+        rdata::{CAA, CNAME, NS, SOA, TXT},
     },
     serialize::binary::BinDecodable as _,
 };
@@ -19,6 +19,9 @@ const NS_TTL: u32 = 300;
 
 /// The longest chain of aliases in one answer.
 const MAX_ALIASES: usize = 4;
+
+/// The most TXT values in one answer. So many stay below the 4,096 bytes that a certificate authority accepts.
+const MAX_CHALLENGES: usize = 64;
 
 /// The inputs of a reply.
 pub(super) struct Responder<'a> {
@@ -95,7 +98,12 @@ impl Responder<'_> {
         let record = |ttl, data| Record::from_rdata(query.name.clone(), ttl, data);
         let mut code = ResponseCode::NoError;
         let aliases = reply.answers.len();
-        let listing = self.catalog.directory.find(&name, zone);
+        let mut listing = self.catalog.directory.find(&name, zone);
+        if let Some(data) = self.for_acme(&name, asked, &listing) {
+            let records = data.into_iter().map(|data| record(DEFAULT_TTL, data));
+            reply.answers.extend(records);
+            listing = Listing::Empty;
+        }
         let is_apex = name == *zone;
         match (listing, asked) {
             (_, RecordType::SOA) | (Listing::Empty, RecordType::ANY) if is_apex => {
@@ -156,6 +164,26 @@ impl Responder<'_> {
             reply.authorities.push(self.soa(zone, servers)?);
         }
         Some(code)
+    }
+
+    /// The records that a pending ACME challenge gives `name`; `None` if no challenge concerns the query.
+    fn for_acme(&self, name: &str, asked: RecordType, listing: &Listing<'_>) -> Option<Vec<RData>> {
+        if let Some(host) = name.strip_prefix("_acme-challenge.") {
+            let values = self.catalog.challenges_for(host);
+            let values = values.filter(|_| !matches!(listing, Listing::Alias(_)))?;
+            let is_asked = matches!(asked, RecordType::TXT | RecordType::ANY);
+            let values = values
+                .iter()
+                .take(if is_asked { MAX_CHALLENGES } else { 0 });
+            let texts =
+                values.filter_map(|value| TXT::try_new(std::iter::once(value.as_bytes())).ok());
+            return Some(texts.map(RData::TXT).collect());
+        }
+        // This record hides the CAA records of the parent zone, so only a name that needs it gets it.
+        let forbids_wildcard = asked == RecordType::CAA
+            && self.catalog.challenges_for(name).is_some()
+            && self.catalog.directory.forbids_wildcard_certificate(name);
+        forbids_wildcard.then(|| vec![RData::CAA(CAA::new_issuewild(false, None, Vec::new()))])
     }
 
     /// No secondary transfers the zone, so refresh, retry and expiry are only customary.
@@ -284,6 +312,61 @@ mod tests {
                 "{name} {asked}"
             );
             assert_eq!(reply.queries[0].name.to_ascii(), format!("{name}."));
+        }
+    }
+
+    #[test]
+    fn only_the_workload_with_a_name_answers_its_challenges_and_gets_no_wildcard_over_others() {
+        use RecordType::{A, CAA, TXT};
+        let mut catalog = catalog();
+        for (born, workload, host) in [
+            (3, "blog", "blog.apps.example"),
+            (4, "late", "blog.apps.example"),
+            (5, "admin", "admin.blog.apps.example"),
+            (6, "sites", "*.sites.apps.example"),
+            (7, "aliased", "db.apps.example"),
+        ] {
+            let key = format!("acme/shop/{workload}").parse().unwrap();
+            let route: hanse_core::workload::Route =
+                from_value(json!({"host": host, "to": {"kind": "Service", "name": "web"}}))
+                    .unwrap();
+            let names = [route.base_name(), "blog.apps.example"];
+            let challenges = names.map(|name| (name.to_owned(), [workload.to_owned()].into()));
+            let entry = Entry {
+                route,
+                needs_lease: false,
+                endpoints: Vec::new(),
+            };
+            catalog.directory.insert(Generation(born), &key, entry);
+            catalog.challenges.insert(key, challenges.into());
+        }
+        let responder = Responder {
+            catalog: &catalog,
+            holds_lease: true,
+            random: 0,
+        };
+        for (name, asked, data) in [
+            ("_acme-challenge.blog", TXT, "blog"),
+            ("_acme-challenge.blog", A, ""),
+            ("_acme-challenge.admin.blog", TXT, "admin"),
+            ("_acme-challenge.sites", TXT, "sites"),
+            ("_acme-challenge.db", TXT, "_shop.acme.example."),
+            ("blog", CAA, "0 issuewild \";\""),
+            ("admin.blog", CAA, ""),
+            ("sites", CAA, ""),
+        ] {
+            let request = query(&format!("{name}.apps.example"), asked);
+            let (reply, _) = responder.reply(&request.to_vec().unwrap()).unwrap();
+            let records: String = reply
+                .answers
+                .iter()
+                .map(|record| record.data.to_string())
+                .collect();
+            assert_eq!(
+                (reply.response_code, records.as_str()),
+                (ResponseCode::NoError, data),
+                "{name} {asked}"
+            );
         }
     }
 

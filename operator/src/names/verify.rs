@@ -28,7 +28,12 @@ impl Check<'_> {
             let last = known.and_then(|it| it.endpoints.clone());
             let is_proven = host.endpoints == last
                 || host.endpoints.as_ref().is_some_and(|signed| {
-                    let is_known_key = last.as_ref().is_some_and(|it| it.key == signed.key);
+                    // A certificate outlives a placement, so each new challenge needs a new proof that its host may still host.
+                    let is_known_key = last.as_ref().is_some_and(|last| {
+                        let challenges = signed.challenges();
+                        last.key == signed.key
+                            && (challenges.is_none() || challenges == last.challenges())
+                    });
                     signed.is_valid(self.federation, self.workload)
                         && (is_known_key
                             || self.has(Statement::Hosts {
@@ -108,5 +113,21 @@ mod tests {
         };
         assert_eq!(second.believe(&row(1), None), Some(row(1)));
         assert_eq!(second.believe(&row(66), Some(&row(1))), Some(row(1)));
+
+        let with_challenge = |seed: u8| {
+            let mut row = row(1);
+            let host = row.hosts.values_mut().next().unwrap();
+            let signed = SignedEndpoints::clone(host.endpoints.as_ref().unwrap());
+            let challenges = [("shop.example".to_owned(), ["a".repeat(43)].into())].into();
+            let key = PrivateKey::from_seed(&[seed; 32]);
+            let signed = signed.with_challenges(federation, workload, challenges, &key);
+            host.endpoints = Some(signed.into());
+            row
+        };
+        let (own, forged) = (with_challenge(1), with_challenge(66));
+        assert_eq!(second.believe(&own, Some(&row(1))), Some(own.clone()));
+        assert_eq!(second.believe(&forged, Some(&row(1))), Some(row(1)));
+        second.certified = &[];
+        assert_eq!(second.believe(&own, Some(&row(1))), Some(row(1)));
     }
 }

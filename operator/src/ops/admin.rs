@@ -1,4 +1,4 @@
-//! The operator's own HTTP endpoint, for the kubelet and for Prometheus. Plain HTTP, reads only.
+//! The operator's own HTTP endpoint, for the kubelet and for Prometheus. Plain HTTP.
 //!
 //! | path | answer |
 //! |---|---|
@@ -6,8 +6,9 @@
 //! | `/readyz` | 200 if [`Readiness`] is ready, else 503 with one reason per line |
 //! | `/metrics` | the registry in the text format of Prometheus |
 //! | `/fence?workload=…&nonce=…` | for how long that workload may run here, signed ([`Passes`]); 403 with the reason if it may not |
+//! | `POST /acme-dns/update` | stores an ACME challenge, for a caller with the workload's password |
 //!
-//! Everyone who reaches the port can read all of it; none is secret and none changes anything.
+//! Everyone who reaches the port can read all answers to a GET; none is secret and none changes anything.
 //!
 //! The listener is a parameter, so that a test or a simulator provides the network.
 
@@ -82,23 +83,35 @@ impl Admin {
 
 /// Serves the connections of `listener` until `shutdown`.
 pub async fn serve(listener: Box<dyn Listener>, admin: Admin, shutdown: CancellationToken) {
+    serve_with(listener, admin, Router::new(), shutdown).await;
+}
+
+/// The same with `further` routes.
+pub(crate) async fn serve_with(
+    listener: Box<dyn Listener>,
+    admin: Admin,
+    further: Router,
+    shutdown: CancellationToken,
+) {
     let bounded = Bounded {
         listener,
         open: VecDeque::new(),
     };
-    let serving = async { axum::serve(bounded, router(admin)).await };
+    let serving = async { axum::serve(bounded, router(admin, further)).await };
     // At shutdown the open connections are dropped: no caller waits for their answers any more.
     if let Some(Err(error)) = shutdown.run_until_cancelled(serving).await {
         tracing::error!(%error, "the admin endpoint has stopped");
     }
 }
 
-fn router(admin: Admin) -> Router {
+fn router(admin: Admin, further: Router) -> Router {
     Router::new()
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
         .route("/fence", get(fence))
+        .with_state(admin)
+        .merge(further)
         .fallback(async || (StatusCode::NOT_FOUND, "try /healthz, /readyz or /metrics\n"))
         // One request per connection: probes and scrapes are seconds apart, and a connection ends after ten anyway.
         .layer(map_response(async |mut response: Response| {
@@ -106,7 +119,6 @@ fn router(admin: Admin) -> Router {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
             response
         }))
-        .with_state(admin)
 }
 
 async fn readyz(State(admin): State<Admin>) -> Response {

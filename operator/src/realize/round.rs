@@ -142,7 +142,9 @@ impl Rounds<'_> {
         let resolves = self
             .workloads
             .resolve_targets(key, self.live, &self.sources.cluster.client)
-            .await;
+            .await
+            // No watch shows that a challenge has expired.
+            || !self.reporter.challenges(key).is_empty();
         let checks_pods = self
             .reporter
             .applied(key, placement, &findings, warning)

@@ -14,6 +14,7 @@ use hanse_core::{
     id::{Epoch, WorkloadKey},
     rollout::RevisionReport,
     slice::{AssignedPlacement, PlacementPhase, PlacementReport, Reports, Slice},
+    traffic::Challenges,
 };
 use parking_lot::Mutex;
 use tracing::warn;
@@ -166,16 +167,26 @@ impl Reporter<'_> {
         self.reports.lock().placements.get(key).cloned()
     }
 
+    pub(super) fn challenges(&self, key: &WorkloadKey) -> Challenges {
+        self.workloads
+            .challenges(key, self.live, self.cluster.clock.now_ms())
+    }
+
     fn host_names(&self, key: &WorkloadKey) -> Option<HostNames> {
         let targets = self
             .workloads
             .targets(key, self.live, &self.cluster.public_addresses)?;
+        let challenges = self.challenges(key);
+        if targets.is_empty() && challenges.is_empty() {
+            return None;
+        }
         let slice = self.ledger.slice()?;
         let own_key = slice.members.get(&self.cluster.member).map(|row| row.key);
         let ring = self.ledger.uplink.ring();
         let signer = ring.known(|public| own_key == Some(*public)).clone();
         Some(HostNames {
             targets,
+            challenges,
             federation: slice.federation.id,
             signer,
         })

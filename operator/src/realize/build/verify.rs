@@ -1,7 +1,7 @@
 //! Verifies whether this host may run a placement. Pure, from the ledger's rows of other members and this cluster's own
 //! terms.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use hanse_core::{
     command::{Attributes, Command, VerifyError},
@@ -16,7 +16,7 @@ use hanse_core::{
     workload::{FenceImage, Manifest, ManifestId, Mode, Share, SpecError, Values, WorkloadSpec},
 };
 
-use crate::realize::objects::inventory::Observed;
+use crate::realize::objects::{id::ObjectId, inventory::Observed};
 use crate::{realize::objects::inventory::Inventory, seal::SealError};
 
 /// A placement with all inputs of its verification. The first of five steps.
@@ -189,6 +189,17 @@ impl<'a> Verified<'a> {
         self.inventory.get_or_insert_default().source = Some(observed.into());
     }
 
+    /// The target of each route without `acmeChallenge`, by the route's name without a wildcard label.
+    pub(crate) fn challenge_stores(&self) -> BTreeMap<String, ObjectId> {
+        let routes = self.spec().traffic.iter();
+        let routes = routes.filter(|route| route.acme_challenge.is_none());
+        let stores = routes.filter_map(|route| {
+            let target = ObjectId::of(self.spec().target_of(route)?, &self.consent.namespace);
+            Some((route.base_name().to_owned(), target))
+        });
+        stores.collect()
+    }
+
     /// The workload's inventory from earlier rounds, with the epoch and the command of this placement.
     pub(crate) fn take_inventory(&mut self) -> Inventory {
         let mut inventory = self.inventory.take().unwrap_or_default();
@@ -202,6 +213,7 @@ impl<'a> Verified<'a> {
         }
         let AssignedPlacement { epoch, proof, .. } = self.placement;
         inventory.epoch = *epoch;
+        inventory.challenge_stores = self.challenge_stores();
         inventory.bundle.clone_from(&self.written.bundle);
         inventory.federation = Some(self.federation);
         // From the level of certificates on, the command of another key counts only as the current version.

@@ -77,6 +77,9 @@ pub(crate) struct Inventory {
     /// The objects that another tool deploys, if this member is the workload's source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) source: Option<Box<Observed>>,
+    /// The object that stores the ACME challenges of each host name, by that name without a wildcard label.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) challenge_stores: BTreeMap<String, ObjectId>,
     /// Whether it is stored in format 1, so that its objects may still have the marks of that format.
     #[serde(skip)]
     pub(crate) needs_migration: bool,
@@ -266,7 +269,15 @@ pub(crate) async fn find(
     cluster: &Cluster,
     key: &WorkloadKey,
 ) -> Result<Option<Inventory>, CallError> {
-    let found = optional(api(cluster).get(&name(key))).await?;
+    find_in(&api(cluster), key).await
+}
+
+/// The same with the `ConfigMap`s of the operator's namespace.
+pub(crate) async fn find_in(
+    maps: &Api<ConfigMap>,
+    key: &WorkloadKey,
+) -> Result<Option<Inventory>, CallError> {
+    let found = optional(maps.get(&name(key))).await?;
     let found = found.map(read).transpose()?;
     Ok(found.map(|(_, inventory)| inventory))
 }

@@ -9,7 +9,7 @@ use std::{
 use futures::future::join_all;
 use hanse_core::{
     id::WorkloadKey,
-    traffic::{external_addresses, published},
+    traffic::{CHALLENGES_ANNOTATION, Challenges, StoredChallenges, external_addresses, published},
     workload::Route,
 };
 use kube::{
@@ -46,8 +46,10 @@ const CACHE_MARGIN: Duration = Duration::from_secs(3);
 /// The host names of one workload.
 #[derive(Default)]
 pub(super) struct Exposure {
-    /// By host name.
+    /// By host name. A standby has none.
     targets: BTreeMap<String, Target>,
+    /// As in the inventory. A standby orders its certificates too.
+    challenge_stores: BTreeMap<String, ObjectId>,
     /// How long its pods stay after it has left the answers. Zero if its successor waits for them.
     grace: Duration,
     leaving_since: Option<Instant>,
@@ -62,6 +64,8 @@ struct Target {
     object: ObjectId,
     /// Each group needs a ready replica.
     backends: Vec<Vec<ObjectId>>,
+    /// Each `Certificate` must be ready.
+    certificates: Vec<ObjectId>,
 }
 
 /// The addresses of a host name's target, and its ready replicas if its backends are known.
@@ -74,22 +78,17 @@ impl Workloads {
     /// Takes over the routes of a placement that is about to be applied.
     pub(crate) fn learn_routes(&self, verified: &Verified<'_>) {
         let (spec, namespace) = (verified.spec(), &verified.consent().namespace);
-        let Some(ttl) = spec
-            .traffic
-            .iter()
-            .map(Route::ttl_seconds)
-            .max()
-            .filter(|_| !verified.placement().prepared)
-        else {
+        let is_standby = verified.placement().prepared;
+        let Some(ttl) = spec.traffic.iter().map(Route::ttl_seconds).max() else {
             self.with(verified.key(), |state| state.exposure.take());
             return;
         };
         let targets = spec.traffic.iter().filter_map(|route| {
-            let manifest = spec.target_of(route)?;
+            let manifest = spec.target_of(route).filter(|_| !is_standby)?;
             let ids = |group: Vec<_>| {
                 group
                     .into_iter()
-                    .map(|backend| ObjectId::of(backend, namespace))
+                    .map(|manifest| ObjectId::of(manifest, namespace))
                     .collect()
             };
             let backends = spec.backend_groups(route).into_iter().map(ids).collect();
@@ -98,10 +97,11 @@ impl Workloads {
                 Target {
                     object: ObjectId::of(manifest, namespace),
                     backends,
+                    certificates: ids(spec.certificates_for(route).collect()),
                 },
             ))
         });
-        let grace = if verified.is_single() {
+        let grace = if verified.is_single() || is_standby {
             Duration::ZERO
         } else {
             Duration::from_secs(ttl.into()) + CACHE_MARGIN
@@ -109,6 +109,7 @@ impl Workloads {
         self.update(verified.key(), |state| {
             let exposure = state.exposure.get_or_insert_default();
             exposure.targets = targets.collect();
+            exposure.challenge_stores = verified.challenge_stores();
             exposure.leaving_since = None;
             exposure.grace = grace;
         });
@@ -162,6 +163,20 @@ impl Workloads {
             Some(!exposure.resolved.is_empty())
         });
         has_names == Some(true) || !parents.is_empty()
+    }
+
+    /// The ACME challenges that clients have presented in this host, and that have not expired.
+    pub(crate) fn challenges(&self, key: &WorkloadKey, live: &Live, now_ms: u64) -> Challenges {
+        let stores = self.with(key, |state| {
+            Some(state.exposure.as_ref()?.challenge_stores.clone())
+        });
+        let pending = stores.into_iter().flatten().filter_map(|(name, store)| {
+            let object = live.get(&store)?;
+            let annotation = object["metadata"]["annotations"][CHALLENGES_ANNOTATION].as_str();
+            let values = StoredChallenges::parse(annotation, now_ms).values(&name);
+            (!values.is_empty()).then_some((name, values))
+        });
+        pending.collect()
     }
 
     /// The targets by host name; `None` if the workload has no host name here.
@@ -259,6 +274,13 @@ impl Exposure {
 
 impl Target {
     fn ready(&self, live: &Live) -> Option<u32> {
+        let is_issued = |id| {
+            live.get(id)
+                .is_some_and(|found| is_true(&found["status"], "Ready"))
+        };
+        if !self.certificates.iter().all(is_issued) {
+            return Some(0);
+        }
         let ready = |id| u32::try_from(live.get(id)?["status"]["readyReplicas"].as_u64()?).ok();
         let groups = self
             .backends
@@ -271,11 +293,7 @@ impl Target {
     fn parents(&self, live: &Live) -> Vec<ObjectId> {
         let route = live.get(&self.object).unwrap_or_default();
         let rows = route["status"]["parents"].as_array().into_iter().flatten();
-        let accepted = rows.filter(|row| {
-            let mut conditions = row["conditions"].as_array().into_iter().flatten();
-            conditions
-                .any(|condition| condition["type"] == "Accepted" && condition["status"] == "True")
-        });
+        let accepted = rows.filter(|row| is_true(row, "Accepted"));
         let gateway = |row: &Value| {
             let parent = &row["parentRef"];
             let namespace = parent["namespace"]
@@ -288,6 +306,11 @@ impl Target {
         };
         accepted.filter_map(gateway).take(MAX_PARENTS).collect()
     }
+}
+
+fn is_true(status: &Value, condition: &str) -> bool {
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    conditions.any(|found| found["type"] == condition && found["status"] == "True")
 }
 
 /// The status of a Gateway, which is null if the Gateway does not exist.

@@ -9,7 +9,7 @@ use hanse_core::{
     id::{Epoch, FederationId, Generation, PrivateKey, WorkloadKey},
     rollout::RevisionReport,
     slice::{PlacementPhase, PlacementReport},
-    traffic::{Endpoint, SignedEndpoints},
+    traffic::{Challenges, Endpoint, SignedEndpoints},
 };
 use k8s_openapi::jiff::Timestamp;
 
@@ -52,6 +52,7 @@ pub(super) struct Surroundings {
 /// The targets of a workload by host name, and the key that signs their addresses.
 pub(super) struct HostNames {
     pub(super) targets: BTreeMap<String, TargetStatus>,
+    pub(super) challenges: Challenges,
     pub(super) federation: FederationId,
     pub(super) signer: PrivateKey,
 }
@@ -157,6 +158,7 @@ fn add_outcome(report: &mut PlacementReport, outcome: Outcome<'_>) {
 fn add_endpoints(report: &mut PlacementReport, key: &WorkloadKey, host_names: HostNames) {
     let HostNames {
         targets,
+        challenges,
         federation,
         signer,
     } = host_names;
@@ -170,7 +172,12 @@ fn add_endpoints(report: &mut PlacementReport, key: &WorkloadKey, host_names: Ho
         let ready = ready.unwrap_or(report.ready);
         by_name.insert(host, Endpoint { addresses, ready });
     }
-    report.endpoints = Some(SignedEndpoints::sign(&federation, key, by_name, &signer).into());
+    let signed = SignedEndpoints::sign(&federation, key, by_name, &signer);
+    report.endpoints = Some(
+        signed
+            .with_challenges(&federation, key, challenges, &signer)
+            .into(),
+    );
 }
 
 /// The notice of a workload, as its status states it.
@@ -212,6 +219,7 @@ mod tests {
                 },
             )]
             .into(),
+            challenges: Challenges::new(),
             federation: FederationId([1; 16]),
             signer: PrivateKey::from_seed(&[2; 32]),
         });

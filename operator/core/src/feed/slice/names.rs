@@ -28,27 +28,31 @@ pub(super) fn routed<'a>(
     if workload.removed || workload.spec.traffic.is_empty() {
         return None;
     }
-    let hosts = workload
-        .hosts
-        .iter()
-        .filter(|(_, host)| !host.standby)
-        .filter_map(|(name, host)| {
-            let (owner, attributes) = describe(name)?;
-            let presence = match (host.lease_held && !is_silent(name), host.removing) {
-                (true, false) => Presence::Heard,
-                (true, true) => Presence::Leaving,
-                (false, false) => Presence::Silent,
-                (false, true) => Presence::Replaced,
-            };
-            let backend = Backend {
-                presence,
-                rank: rank(&workload.spec.placement.prefer, |key| {
-                    attributes.label((name, owner), key)
-                }),
-                endpoints: host.report.as_ref().and_then(|it| it.endpoints.clone()),
-            };
-            Some((name.clone(), backend))
-        });
+    let hosts = workload.hosts.iter().filter_map(|(name, host)| {
+        let endpoints = host
+            .report
+            .as_ref()
+            .and_then(|report| report.endpoints.as_ref());
+        if host.standby && endpoints.is_none_or(|signed| signed.challenges().is_none()) {
+            return None;
+        }
+        let (owner, attributes) = describe(name)?;
+        let presence = match (host.lease_held && !is_silent(name), host.removing) {
+            _ if host.standby => Presence::Replaced,
+            (true, false) => Presence::Heard,
+            (true, true) => Presence::Leaving,
+            (false, false) => Presence::Silent,
+            (false, true) => Presence::Replaced,
+        };
+        let backend = Backend {
+            presence,
+            rank: rank(&workload.spec.placement.prefer, |key| {
+                attributes.label((name, owner), key)
+            }),
+            endpoints: endpoints.cloned(),
+        };
+        Some((name.clone(), backend))
+    });
     Some(Routed {
         claim: Claim::of(&workload.spec, workload.born),
         hosts: hosts.collect(),

@@ -136,6 +136,28 @@ impl Directory {
             .map_or(Listing::Missing, Listing::Host)
     }
 
+    /// The workload whose hosts may answer the ACME challenges for `name`: the workload with that name, or else with its wildcard.
+    #[must_use]
+    pub fn workload_for_challenges(&self, name: &str) -> Option<&WorkloadKey> {
+        self.workload_with(name)
+            .or_else(|| self.workload_with(&format!("*.{name}")))
+    }
+
+    /// Whether a certificate for `*.NAME` could cover names of other workloads, although the workload with `name` has not asked for that
+    /// wildcard. A DNS-01 challenge does not tell a name from its wildcard.
+    #[must_use]
+    pub fn forbids_wildcard_certificate(&self, name: &str) -> bool {
+        let workload = self.workload_with(name);
+        workload.is_some()
+            && workload != self.workload_with(&format!("*.{name}"))
+            && self.has_names_below(name)
+    }
+
+    fn workload_with(&self, name: &str) -> Option<&WorkloadKey> {
+        let (_, workload) = self.names.get(&backwards(name))?.keys().next()?;
+        Some(workload)
+    }
+
     fn get(&self, name: &str) -> Option<&Entry> {
         Some(self.names.get(&backwards(name))?.values().next()?)
     }
@@ -148,12 +170,13 @@ impl Directory {
     }
 
     fn exists(&self, name: &str) -> bool {
+        self.get(name).is_some() || self.alias(name).is_some() || self.has_names_below(name)
+    }
+
+    fn has_names_below(&self, name: &str) -> bool {
         let below = backwards(name) + ".";
-        self.get(name).is_some()
-            || self.alias(name).is_some()
-            || self
-                .names
-                .get_next(&below)
-                .is_some_and(|(key, _)| key.starts_with(&below))
+        self.names
+            .get_next(&below)
+            .is_some_and(|(key, _)| key.starts_with(&below))
     }
 }

@@ -8,6 +8,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::challenges::{Challenges, are_bounded};
 use crate::{
     id::{FederationId, PrivateKey, PublicKey, Signature, WorkloadKey},
     workload::MAX_ROUTES,
@@ -34,6 +35,9 @@ pub struct SignedEndpoints {
     /// The host's key.
     pub key: PublicKey,
     signature: Signature,
+    /// These have their own signature, because a leader or a name server of an earlier release drops the field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    challenges: Option<Box<(Challenges, Signature)>>,
 }
 
 impl SignedEndpoints {
@@ -46,16 +50,40 @@ impl SignedEndpoints {
         key: &PrivateKey,
     ) -> Self {
         Self {
-            signature: key.sign(&message(federation, workload, &by_name)),
+            signature: key.sign(&message(ENDPOINTS, federation, workload, &by_name)),
             key: key.public(),
             by_name,
+            challenges: None,
         }
+    }
+
+    /// Adds the host's pending ACME challenges. The other arguments are those of [`Self::sign`].
+    #[must_use]
+    pub fn with_challenges(
+        mut self,
+        federation: &FederationId,
+        workload: &WorkloadKey,
+        challenges: Challenges,
+        key: &PrivateKey,
+    ) -> Self {
+        if !challenges.is_empty() {
+            let signature = key.sign(&message(CHALLENGES, federation, workload, &challenges));
+            self.challenges = Some(Box::new((challenges, signature)));
+        }
+        self
+    }
+
+    /// The host's pending ACME challenges, if it has any.
+    #[must_use]
+    pub fn challenges(&self) -> Option<&Challenges> {
+        self.challenges.as_deref().map(|(challenges, _)| challenges)
     }
 
     /// Whether it keeps the bounds.
     #[must_use]
     pub fn is_bounded(&self) -> bool {
         self.by_name.len() <= MAX_ROUTES
+            && self.challenges().is_none_or(are_bounded)
             && self
                 .by_name
                 .iter()
@@ -67,19 +95,30 @@ impl SignedEndpoints {
     pub fn is_valid(&self, federation: &FederationId, workload: &WorkloadKey) -> bool {
         self.is_bounded()
             && self.key.verifies(
-                &message(federation, workload, &self.by_name),
+                &message(ENDPOINTS, federation, workload, &self.by_name),
                 &self.signature,
             )
+            && self
+                .challenges
+                .as_deref()
+                .is_none_or(|(challenges, signature)| {
+                    let signed = message(CHALLENGES, federation, workload, challenges);
+                    self.key.verifies(&signed, signature)
+                })
     }
 }
 
+const ENDPOINTS: &[u8] = b"hanse/endpoints/v1\0";
+const CHALLENGES: &[u8] = b"hanse/challenges/v1\0";
+
 fn message(
+    domain: &[u8],
     federation: &FederationId,
     workload: &WorkloadKey,
-    by_name: &BTreeMap<String, Endpoint>,
+    by_name: &impl Serialize,
 ) -> Vec<u8> {
     let body = serde_json::to_vec(&(workload, by_name)).unwrap_or_default();
-    [&b"hanse/endpoints/v1\0"[..], &federation.0, &body].concat()
+    [domain, &federation.0, &body].concat()
 }
 
 /// The most addresses and names that are read from one object.

@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::endpoints::{Endpoint, SignedEndpoints, is_private};
+use super::{
+    challenges::Challenges,
+    endpoints::{Endpoint, SignedEndpoints, is_private},
+};
 use crate::{
     id::{Digest, Generation, MemberName},
     workload::{Route, RoutePolicy, WorkloadSpec},
@@ -70,7 +73,7 @@ pub struct Backend {
 pub struct Routed {
     /// Its names.
     pub claim: Claim,
-    /// Its hosts, without standbys.
+    /// Its hosts. A standby is listed only while it has an ACME challenge, as [`Presence::Replaced`].
     pub hosts: BTreeMap<MemberName, Backend>,
 }
 
@@ -86,6 +89,20 @@ enum Fitness {
 }
 
 impl Routed {
+    /// The pending ACME challenges of all hosts.
+    #[must_use]
+    pub fn challenges(&self) -> Challenges {
+        let mut all = Challenges::new();
+        let of_hosts = self
+            .hosts
+            .values()
+            .filter_map(|host| host.endpoints.as_ref()?.challenges());
+        for (name, values) in of_hosts.flatten() {
+            all.entry(name.clone()).or_default().extend(values.clone());
+        }
+        all
+    }
+
     /// The hosts for the answers to `route`, the preferred host first. Without a healthy host these are the next best, because an empty
     /// answer is sure to fail. A host with only private addresses is left out beside a host with a public address.
     #[must_use]

@@ -214,6 +214,15 @@ impl WorkloadSpec {
         groups
     }
 
+    /// The `Certificate`s of cert-manager that name the host of `route`, or a wildcard that fits it.
+    pub fn certificates_for<'a>(&'a self, route: &'a Route) -> impl Iterator<Item = &'a Manifest> {
+        self.manifests.iter().filter(|manifest| {
+            let mut names = items(&manifest.object()["spec"]["dnsNames"]).iter();
+            manifest.group_kind().is("cert-manager.io", "Certificate")
+                && names.any(|name| closeness(name, &route.host) > Some(0))
+        })
+    }
+
     /// The names of the Services to which `target` leads the requests for `host`.
     fn services_of<'a>(&'a self, target: &'a Manifest, host: Option<&str>) -> Vec<&'a str> {
         let spec = &target.object()["spec"];
