@@ -82,9 +82,15 @@ async fn await_verdict(fleet: &Fleet, member: &str, reason: &str) -> Result<()> 
 }
 
 async fn await_running(fleet: &Fleet, commit: u32) -> Result<()> {
+    // The other owner grants no claims.
+    let host = if commit < FIRST_WITH_CLAIM {
+        HOST
+    } else {
+        SECOND
+    };
     let namespace = format!(
         "--namespace={}",
-        fleet.namespace_in(HOST, SITE.owner, SITE.namespace)?
+        fleet.namespace_in(host, SITE.owner, SITE.namespace)?
     );
     let runs = async || {
         let get = [
@@ -93,7 +99,7 @@ async fn await_running(fleet: &Fleet, commit: u32) -> Result<()> {
             &namespace,
             "--output=jsonpath={.data.commit}",
         ];
-        let running = fleet.kubectl(HOST, &get).await?;
+        let running = fleet.kubectl(host, &get).await?;
         ensure!(running == commit.to_string(), "commit {running} runs");
         Ok(())
     };
