@@ -66,7 +66,7 @@ async fn an_api_server_accepts_definitions_and_examples_and_keeps_running_when_l
         .kubectl("lubeck", &["get", "fwl", "-A", "-o", "name"])
         .await?;
     ensure!(
-        workloads.lines().count() == 8,
+        workloads.lines().count() == 9,
         "the examples hold {workloads}"
     );
 
