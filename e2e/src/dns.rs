@@ -103,24 +103,32 @@ impl Fleet {
         service: &str,
         ingress: Value,
     ) -> Result<()> {
-        let status = json!({"status": {"loadBalancer": {"ingress": [ingress]}}}).to_string();
-        let patch = [
+        let status = json!({"loadBalancer": {"ingress": [ingress]}});
+        self.set_status(member, namespace, &format!("service/{service}"), status)
+            .await
+    }
+
+    /// Does the job of an object's controller: waits for the object (`KIND/NAME`), and merges `status` into its status.
+    pub async fn set_status(
+        &self,
+        member: &str,
+        namespace: &str,
+        object: &str,
+        status: Value,
+    ) -> Result<()> {
+        let patch = json!({"status": status}).to_string();
+        let arguments = [
             "-n",
             namespace,
             "patch",
-            "service",
-            service,
+            object,
             "--subresource=status",
             "--type=merge",
             "-p",
-            &status,
+            &patch,
         ];
-        await_condition(
-            format!("{member} has Service {service}"),
-            SOON,
-            async || self.kubectl(member, &patch).await,
-        )
-        .await?;
+        let patches = async || self.kubectl(member, &arguments).await;
+        await_condition(format!("{member} has {object}"), SOON, patches).await?;
         Ok(())
     }
 }

@@ -43,3 +43,17 @@ pub fn definition(kind: &str, plural: &str, versions: &[&str]) -> String {
          {{group: hanse.example, scope: Namespaced, names: {{kind: {kind}, plural: {plural}}}, versions: [{versions}]}}}}"
     )
 }
+
+/// A stand-in for the CRD of another project's namespaced kind, with any fields and a status. Its plural is the kind with an `s`.
+#[must_use]
+pub fn foreign_definition(group: &str, kind: &str) -> String {
+    let plural = format!("{}s", kind.to_lowercase());
+    let any = serde_json::json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    let version = serde_json::json!({"name": "v1", "served": true, "storage": true, "subresources": {"status": {}}, "schema": {"openAPIV3Schema": any}});
+    let definition = serde_json::json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": format!("{plural}.{group}"), "annotations": {"api-approved.kubernetes.io": "unapproved"}},
+        "spec": {"group": group, "scope": "Namespaced", "names": {"kind": kind, "plural": plural}, "versions": [version]},
+    });
+    definition.to_string()
+}

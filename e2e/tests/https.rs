@@ -5,7 +5,7 @@ use std::{fs, net::IpAddr, os::unix::fs::PermissionsExt as _, process::Stdio};
 use anyhow::{Result, ensure};
 use hanse_crds::Lease;
 use hanse_e2e::{
-    Fleet, MemberPlan, SOON, await_condition, dns::NameServer, free_ports, workspace::WorkDir,
+    Fleet, MemberPlan, SOON, await_condition, dns::NameServer, free_ports, workspace::WorkDir, yaml,
 };
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
@@ -121,48 +121,22 @@ fn account(name: &str, password: &str) -> Value {
     json!({name: {"username": "amber/shop/portal", "password": password, "subdomain": name}})
 }
 
-fn definition(kind: &str) -> String {
-    let plural = format!("{}s", kind.to_lowercase());
-    let any = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
-    let version = json!({"name": "v1", "served": true, "storage": true, "subresources": {"status": {}}, "schema": {"openAPIV3Schema": any}});
-    let definition = json!({
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": format!("{plural}.cert-manager.io")},
-        "spec": {"group": "cert-manager.io", "scope": "Namespaced", "names": {"kind": kind, "plural": plural}, "versions": [version]},
-    });
-    definition.to_string()
-}
-
 fn address_of(member: &str) -> IpAddr {
     let index = OTHERS.iter().position(|other| *other == member);
     [[192, 0, 2, 2], [192, 0, 2, 3], [192, 0, 2, 1]][index.unwrap_or(2)].into()
 }
 
-async fn set_status(fleet: &Fleet, member: &str, object: &str, status: Value) -> Result<()> {
-    let patch = json!({"status": status}).to_string();
-    let arguments = [
-        "-n",
-        "shop",
-        "patch",
-        object,
-        "--subresource=status",
-        "--type=merge",
-        "-p",
-        &patch,
-    ];
-    let patches = async || fleet.kubectl(member, &arguments).await;
-    await_condition(format!("{member} has {object}"), SOON, patches).await?;
-    Ok(())
-}
-
 async fn set_ready(fleet: &Fleet, member: &str, object: &str, status: &str) -> Result<()> {
     let conditions = json!({"conditions": [{"type": "Ready", "status": status}]});
-    set_status(fleet, member, object, conditions).await
+    fleet.set_status(member, "shop", object, conditions).await
 }
 
 async fn apply_the_example(fleet: &Fleet) -> Result<()> {
     for member in fleet.members() {
         for kind in ["Issuer", "Certificate"] {
-            fleet.apply_yaml(member, &definition(kind)).await?;
+            fleet
+                .apply_yaml(member, &yaml::foreign_definition("cert-manager.io", kind))
+                .await?;
         }
         fleet.create_namespaces(member, &["shop"]).await?;
     }
@@ -176,7 +150,9 @@ async fn apply_the_example(fleet: &Fleet) -> Result<()> {
         set_ready(fleet, member, "issuer/portal", "True").await?;
         set_ready(fleet, member, "certificate/portal", "False").await?;
         let ingress = json!({"loadBalancer": {"ingress": [{"ip": address_of(member)}]}});
-        set_status(fleet, member, "ingress/portal", ingress).await?;
+        fleet
+            .set_status(member, "shop", "ingress/portal", ingress)
+            .await?;
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use anyhow::{Result, ensure};
 use hanse_e2e::{Fleet, MemberPlan, SOON, await_condition, dns::NameServer, yaml};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
@@ -142,42 +142,17 @@ async fn answers_all_queries_of_a_connection(server: NameServer) -> Result<()> {
     Ok(())
 }
 
-fn definition(kind: &str, plural: &str) -> String {
-    let any = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
-    let version = json!({"name": "v1", "served": true, "storage": true, "subresources": {"status": {}}, "schema": {"openAPIV3Schema": any}});
-    let definition = json!({
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": format!("{plural}.gateway.networking.k8s.io"), "annotations": {"api-approved.kubernetes.io": "unapproved"}},
-        "spec": {"group": "gateway.networking.k8s.io", "scope": "Namespaced", "names": {"kind": kind, "plural": plural}, "versions": [version]},
-    });
-    definition.to_string()
-}
-
-async fn set_status(fleet: &Fleet, namespace: &str, object: &str, status: Value) -> Result<()> {
-    let patch = json!({"status": status}).to_string();
-    let arguments = [
-        "-n",
-        namespace,
-        "patch",
-        object,
-        "--subresource=status",
-        "--type=merge",
-        "-p",
-        &patch,
-    ];
-    await_condition(format!("{object} exists"), SOON, async || {
-        fleet.kubectl(HOME, &arguments).await
-    })
-    .await?;
-    Ok(())
-}
-
 async fn a_route_has_the_addresses_of_the_gateway_that_accepts_it(
     fleet: &Fleet,
     server: NameServer,
 ) -> Result<()> {
-    for (kind, plural) in [("Gateway", "gateways"), ("HTTPRoute", "httproutes")] {
-        fleet.apply_yaml(HOME, &definition(kind, plural)).await?;
+    for kind in ["Gateway", "HTTPRoute"] {
+        fleet
+            .apply_yaml(
+                HOME,
+                &yaml::foreign_definition("gateway.networking.k8s.io", kind),
+            )
+            .await?;
     }
     fleet.create_namespaces(HOME, &["platform", "shop"]).await?;
     let gateway = "{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: public, namespace: platform}}";
@@ -186,13 +161,14 @@ async fn a_route_has_the_addresses_of_the_gateway_that_accepts_it(
     })
     .await?;
     let addresses = |texts: &[&str]| json!({"addresses": texts.iter().map(|text| json!({"value": text})).collect::<Vec<_>>()});
-    set_status(
-        fleet,
-        "platform",
-        "gateway/public",
-        addresses(&["10.0.0.4", "192.0.2.1"]),
-    )
-    .await?;
+    fleet
+        .set_status(
+            HOME,
+            "platform",
+            "gateway/public",
+            addresses(&["10.0.0.4", "192.0.2.1"]),
+        )
+        .await?;
 
     let service = "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}";
     let route = "{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: web}, \
@@ -213,22 +189,22 @@ async fn a_route_has_the_addresses_of_the_gateway_that_accepts_it(
         )
         .await?;
     let parents = |status: &str| json!({"parents": [{"parentRef": {"name": "public", "namespace": "platform"}, "conditions": [{"type": "Accepted", "status": status}]}]});
-    set_status(fleet, "shop", "httproute/web", parents("False")).await?;
+    fleet
+        .set_status(HOME, "shop", "httproute/web", parents("False"))
+        .await?;
     fleet
         .await_words(HOME, "web", "shop", "has no address")
         .await?;
-    set_status(fleet, "shop", "httproute/web", parents("True")).await?;
+    fleet
+        .set_status(HOME, "shop", "httproute/web", parents("True"))
+        .await?;
     server
         .await_addresses(&host, &[IpAddr::from([192, 0, 2, 1])])
         .await?;
     fleet.await_ready(HOME, "web", "shop").await?;
-    set_status(
-        fleet,
-        "platform",
-        "gateway/public",
-        addresses(&["10.0.0.5"]),
-    )
-    .await?;
+    fleet
+        .set_status(HOME, "platform", "gateway/public", addresses(&["10.0.0.5"]))
+        .await?;
     server
         .await_addresses(&host, &[IpAddr::from([203, 0, 113, 7])])
         .await
