@@ -73,7 +73,7 @@ async fn forward(router: &Router, call: Call) -> io::Result<()> {
         mut tunnel,
         mut slot,
         caller,
-        request: Request { service, port, .. },
+        request: Request { service, port, client, .. },
     } = call;
     let Some(port) = port else {
         return reply(&mut tunnel, Reply::Accepted).await;
@@ -84,7 +84,7 @@ async fn forward(router: &Router, call: Call) -> io::Result<()> {
         return reply(&mut tunnel, Reply::Overloaded).await;
     };
     let backends = slot.current().backends(&service, &port).to_vec();
-    let Some(pod) = router.connect(&backends).await else {
+    let Some(pod) = router.connect(backends, client).await else {
         count(Outcome::Unreachable);
         return reply(&mut tunnel, Reply::NoBackend).await;
     };

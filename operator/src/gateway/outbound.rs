@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use hanse_core::{gateway::Table, id::MemberName};
+use hanse_core::{gateway::{Table, client_hash}, id::MemberName};
 use parking_lot::Mutex;
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -94,6 +94,7 @@ impl Listeners {
                     tenant: table.view.tenant.clone(),
                     service: service.clone(),
                     port: Some(port.clone()),
+                    client: None,
                 };
                 self.listen(name, forward.listen, &slot, request);
             }
@@ -187,14 +188,16 @@ impl Target {
             count(Outcome::Overloaded);
             return reset(pod);
         };
+        let has_affinity = slot.current().view.services.get(service).map(|shared| shared.balance.has_affinity);
+        let client = (has_affinity == Some(true)).then(|| client_hash(caller));
         // kube-proxy may still send connections here when a local pod has become ready.
         let port = self.request.port.as_deref().unwrap_or_default();
         let backends = slot.current().backends(service, port).to_vec();
-        if let Some(local) = self.router.connect(&backends).await {
+        if let Some(local) = self.router.connect(backends, client).await {
             count(Outcome::Forwarded);
             return relay_locally(pod, local).await;
         }
-        let Ok(Some((host, tunnel))) = Box::pin(timeout(CONNECT_TIMEOUT, self.call_any())).await
+        let Ok(Some((host, tunnel))) = Box::pin(timeout(CONNECT_TIMEOUT, self.call_any(client))).await
         else {
             count(Outcome::Unreachable);
             self.warn("no other member took the connection");
@@ -218,15 +221,19 @@ impl Target {
     }
 
     /// Calls the hosts in turn. A slow host keeps its chance while the next host is called.
-    async fn call_any(&self) -> Option<(MemberName, Box<Tunnel>)> {
+    async fn call_any(&self, client: Option<usize>) -> Option<(MemberName, Box<Tunnel>)> {
         let _call = self.slot.calls.acquire().await.ok()?;
         let identity = self.router.identity.borrow().clone()?;
         let table = self.slot.current();
-        let targets = table.view.targets(&self.request.service, turn());
+        let request = Request {
+            client,
+            ..self.request.clone()
+        };
+        let targets = table.view.targets(&request.service, client.unwrap_or_else(turn));
         let (mut targets, mut calls) = (targets.into_iter(), FuturesUnordered::new());
         loop {
             if let Some((host, gateway)) = targets.next() {
-                let call = identity.call(gateway, &self.request);
+                let call = identity.call(gateway, &request);
                 calls.push(async move { (host, call.await) });
             }
             match timeout(NEXT_HOST_AFTER, calls.next()).await {

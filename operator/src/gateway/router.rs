@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io, net::SocketAddr, sync::Arc, time::Duration};
 
-use hanse_core::gateway::{Table, Tenant};
+use hanse_core::gateway::{Table, Tenant, sort_for_client};
 use parking_lot::Mutex;
 use prometheus::{IntGauge, Registry};
 use tokio::{
@@ -103,11 +103,17 @@ impl Router {
         let _all = self.connections.acquire_many(MAX_CONNECTIONS).await;
     }
 
-    /// A connection to one of `backends`.
-    pub(super) async fn connect(&self, backends: &[SocketAddr]) -> Option<TcpStream> {
+    /// A connection to one of `backends`. A `client` with session affinity gets the same pod each time, on all ports.
+    pub(super) async fn connect(&self, mut backends: Vec<SocketAddr>, client: Option<usize>) -> Option<TcpStream> {
         let first = turn().checked_rem(backends.len())?;
-        let rotated = backends[first..].iter().chain(&backends[..first]);
-        for backend in rotated.take(BACKEND_ATTEMPTS) {
+        if let Some(client) = client {
+            let mut pods: Vec<_> = backends.iter().map(SocketAddr::ip).collect();
+            sort_for_client(&mut pods, client);
+            backends.sort_by_key(|backend| pods.iter().position(|pod| *pod == backend.ip()));
+        } else {
+            backends.rotate_left(first);
+        }
+        for backend in backends.into_iter().take(BACKEND_ATTEMPTS) {
             if let Ok(Ok(socket)) = timeout(BACKEND_TIMEOUT, TcpStream::connect(backend)).await
                 && tune(&socket).is_ok()
             {

@@ -68,7 +68,7 @@ impl Node {
 
 /// Greets each connection with `name`, and echoes all its bytes once the client has ended its side.
 async fn backend(name: u8) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind((IpAddr::from([127, 0, 2, name]), 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         loop {
@@ -188,4 +188,27 @@ async fn two_hosts_share_the_connections() {
         names.insert(greeting(&caller).await.unwrap().0);
     }
     assert_eq!(names, [2, 3].into());
+}
+
+#[tokio::test]
+async fn a_client_with_session_affinity_reaches_one_pod_of_four_in_two_hosts() {
+    let mut caller = Node::start(1, &[1; 32]);
+    let mut hosts = [2, 3].map(|number| Node::start(number, &[number; 32]));
+    for host in &mut hosts {
+        let mut table = host.table(&[&caller], &[], Some(backend(host.number).await));
+        let forward = table.forwards.get_mut("db").unwrap().get_mut("").unwrap();
+        forward.backends.push(backend(10 + host.number).await);
+        host.apply(table);
+    }
+    for (has_affinity, pods) in [(false, 4), (true, 1)] {
+        let mut table = caller.table(&hosts.each_ref(), &hosts.each_ref(), None);
+        let service = table.view.services.get_mut("db").unwrap();
+        service.balance.has_affinity = has_affinity;
+        caller.apply(table);
+        let mut names = std::collections::BTreeSet::new();
+        for _ in 0..64 {
+            names.insert(greeting(&caller).await.unwrap().0);
+        }
+        assert_eq!(names.len(), pods);
+    }
 }

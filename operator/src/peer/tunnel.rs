@@ -54,6 +54,9 @@ pub(crate) struct Request {
     pub(crate) service: String,
     /// The name of the port. `None` only asks whether the caller is admitted.
     pub(crate) port: Option<String>,
+    /// The hash of the client's address, for a Service with session affinity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) client: Option<usize>,
 }
 
 /// The host's answer.

@@ -123,7 +123,11 @@ impl Rounds<'_> {
         Box::pin(self.gates.learn(&verified)).await;
         let tasks = tasks::of(&verified);
         let ordered = ordered_objects(&verified);
-        let warning = stale_addresses(&verified);
+        let mut warnings = Vec::from_iter(stale_addresses(&verified));
+        let own = slice.members.get(&self.sources.cluster.member);
+        if !placement.prepared && own.is_some_and(|member| member.gateway.is_some()) {
+            warnings.extend(verified.spec().forwarding_warnings());
+        }
         let (copy_target, chore) = (Target::of(&verified), Chore::of(&verified));
 
         let mut built = build(verified);
@@ -147,7 +151,7 @@ impl Rounds<'_> {
             || !self.reporter.challenges(key).is_empty();
         let checks_pods = self
             .reporter
-            .applied(key, placement, &findings, warning)
+            .applied(key, placement, &findings, warnings)
             .await;
         self.bundles.wake_main(key);
         let may_get_stuck =

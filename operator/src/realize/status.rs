@@ -46,14 +46,14 @@ pub(super) struct Reporter<'a> {
 }
 
 impl Reporter<'_> {
-    /// Reports a placement that a round has applied, with an optional `warning`. Returns whether its pods are to be checked again
+    /// Reports a placement that a round has applied, with the `warnings` about its specification. Returns whether its pods are to be checked again
     /// although nothing changes.
     pub(super) async fn applied(
         &self,
         key: &WorkloadKey,
         placement: &AssignedPlacement,
         findings: &Findings,
-        warning: Option<String>,
+        warnings: Vec<String>,
     ) -> bool {
         let health = self.assess(key, placement);
         let is_ready = health.phase == PlacementPhase::Ready && findings.is_empty();
@@ -63,8 +63,7 @@ impl Reporter<'_> {
         } else {
             self.check_pods(key, is_ready).await
         };
-        let mut warnings = self.old_claims(key);
-        warnings.extend(warning);
+        let warnings = [self.old_claims(key), warnings].concat();
         self.publish(
             key,
             health,

@@ -86,6 +86,7 @@ async fn probe(
         tenant: tenant.clone(),
         service: String::new(),
         port: None,
+        client: None,
     };
     let error = match timeout(PROBE_TIMEOUT, identity.call(gateway, &request)).await {
         Ok(result) => result.err()?,

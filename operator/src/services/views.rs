@@ -212,11 +212,13 @@ impl<'a> Views<'a> {
             self.rows.lock().exports.remove(key);
             return true;
         };
+        let digest = export.digest();
+        let known = self.rows.lock().exports.get(key).map(|known| known.digest());
         let statement = Statement::Export {
             workload: key.clone(),
-            digest: export.digest(),
+            digest,
         };
-        let is_certified = self.uplink.certify(statement).await.is_ok();
+        let is_certified = known == Some(digest) || self.uplink.certify(statement).await.is_ok();
         if is_certified {
             self.rows.lock().exports.insert(key.clone(), export.clone());
         }

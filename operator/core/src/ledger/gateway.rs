@@ -7,6 +7,7 @@
 //!
 //! The members that host workloads of one [`Tenant`] and have a [`Gateway`] forward TCP connections to that tenant's Services.
 
+mod balance;
 mod export;
 mod ports;
 mod table;
@@ -19,6 +20,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    balance::{Balance, client_hash, sort_for_client},
     export::Export,
     ports::{LISTEN_PORTS, ListenPorts},
     table::{Forward, MAX_BACKENDS, SharedService, Table, View},

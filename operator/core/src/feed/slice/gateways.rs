@@ -50,14 +50,17 @@ impl GatewayRows {
             return std::mem::take(self).members.keys().cloned().collect();
         }
         let mut workloads = now.state.decided_since(before.state);
-        if was_empty {
+        if was_empty || before.state.level != now.state.level {
             workloads.extend(now.state.workloads.iter().map(|(key, _)| key));
         }
         let mut told = BTreeSet::new();
         for key in workloads {
             self.follow_hosts(key, before.state, now.state);
-            self.follow_export(key, now.state, &mut told);
+            self.follow_export(key, now, &mut told);
             tenants.insert(Tenant::of(key));
+        }
+        for key in now.standing.reports.changed_since(&before.standing.reports) {
+            self.follow_export(key, now, &mut told);
         }
         for tenant in &tenants {
             self.follow_peers(tenant, now, &mut told);
@@ -104,8 +107,9 @@ impl GatewayRows {
         }
     }
 
-    fn follow_export(&mut self, key: &WorkloadKey, now: &State, told: &mut BTreeSet<MemberName>) {
-        let export = Export::of(now, key).map(Arc::new);
+    fn follow_export(&mut self, key: &WorkloadKey, now: Moment<'_>, told: &mut BTreeSet<MemberName>) {
+        let ready = |host: &MemberName| Some(now.standing.reports.get(key, host)?.ready);
+        let export = Export::balanced(now.state, key, ready).map(Arc::new);
         if !set(&mut self.exports, key, export.clone()) {
             return;
         }

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use super::Balance;
 use crate::{
     id::{Digest, Generation, MemberName, WorkloadKey},
     state::State,
-    workload::{Mode, ServiceShape},
+    workload::{LocalService, Mode, ServiceShape, Share},
 };
 
-/// The forwarded Services of a workload. It follows from the ledger alone, so most voters can certify it.
+/// The forwarded Services of a workload. Except for `balances` it follows from the ledger alone, so most voters can certify it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Export {
@@ -21,23 +22,48 @@ pub struct Export {
     pub is_single: bool,
     /// By name, each with the members that run pods behind it.
     pub services: BTreeMap<String, (ServiceShape, BTreeSet<MemberName>)>,
+    /// The balance of each Service, unless it is the default.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub balances: BTreeMap<String, Balance>,
 }
 
 impl Export {
     /// `None` if the workload has no Service that gateways forward.
     #[must_use]
     pub fn of(state: &State, key: &WorkloadKey) -> Option<Self> {
+        Self::balanced(state, key, |_| None)
+    }
+
+    /// The same with `ready`, the ready replicas that a host has reported for the whole workload.
+    pub(crate) fn balanced(
+        state: &State,
+        key: &WorkloadKey,
+        ready: impl Fn(&MemberName) -> Option<u32>,
+    ) -> Option<Self> {
         let workload = state.workloads.get(key).filter(|it| !it.removed)?;
-        let mut services = BTreeMap::new();
-        for (service, shape) in workload.spec.forwarded_services() {
-            let hosts = state
-                .placements
-                .of(key)
-                .filter(|(host, row)| {
-                    service.is_served_by(&row.share) && state.is_allowed_host(key, host)
-                })
-                .map(|(host, _)| host.clone())
-                .collect();
+        let (mut services, mut balances) = (BTreeMap::new(), BTreeMap::new());
+        for (manifest, service, shape) in workload.spec.exported_services(state.level) {
+            let mut hosts = BTreeSet::new();
+            let mut balance = Balance {
+                has_affinity: manifest.object()["spec"]["sessionAffinity"] == "ClientIP",
+                ..Balance::default()
+            };
+            for (host, row) in state.placements.of(key) {
+                if !(service.is_served_by(&row.share) && state.is_allowed_host(key, host)) {
+                    continue;
+                }
+                hosts.insert(host.clone());
+                let pods = ready_pods(&service, &row.share, ready(host));
+                if pods > 1 && !balance.has_affinity {
+                    balance.ready.insert(host.clone(), pods);
+                }
+            }
+            if hosts.len() < 2 {
+                balance.ready.clear();
+            }
+            if balance != Balance::default() {
+                balances.insert(service.name.clone(), balance);
+            }
             services.insert(service.name, (shape, hosts));
         }
         if let Some((name, shape)) = workload.spec.source_service(key) {
@@ -49,12 +75,24 @@ impl Export {
             born: workload.born,
             is_single: workload.spec.placement.mode == Mode::Single,
             services,
+            balances,
         })
     }
 
     /// The hash that voters certify.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        Digest(Sha256::digest(serde_json::to_vec(self).unwrap_or_default()).into())
+        let certified = Self {
+            balances: BTreeMap::new(),
+            ..self.clone()
+        };
+        Digest(Sha256::digest(serde_json::to_vec(&certified).unwrap_or_default()).into())
     }
+}
+
+/// The ready pods behind `service` in one host. A report counts all objects together, so the other objects are taken to be ready.
+fn ready_pods(service: &LocalService, share: &Share, reported: Option<u32>) -> u32 {
+    let placed: u32 = service.backends.iter().map(|backend| share.of(backend)).sum();
+    let others = share.total().saturating_sub(placed);
+    reported.map_or(placed, |ready| ready.saturating_sub(others))
 }

@@ -7,10 +7,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Export, Gateway, Peers, Tenant};
+use super::{Balance, Export, Gateway, Peers, Tenant};
 use crate::{
     id::{MemberName, PublicKey, WorkloadKey},
-    workload::ServiceShape,
+    workload::{ServiceShape, is_default},
 };
 
 /// The most Services of a tenant: at about 500 bytes each, its table fits a `ConfigMap`.
@@ -33,6 +33,9 @@ pub struct SharedService {
     pub is_here: bool,
     /// The other members in which such pods are placed.
     pub hosts: BTreeSet<MemberName>,
+    /// The order in which they are called.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub balance: Balance,
 }
 
 /// The certified facts about one tenant, as seen from one member.
@@ -70,6 +73,7 @@ impl View {
                     is_single: export.is_single,
                     is_here: hosts.contains(member),
                     hosts: hosts.iter().filter(|it| *it != member).cloned().collect(),
+                    balance: export.balances.get(name).cloned().unwrap_or_default(),
                 };
                 services.insert(name.clone(), service);
             }
@@ -81,23 +85,23 @@ impl View {
         }
     }
 
-    /// The gateways that can be called for `service`, in the order in which to try them: rotated by `turn`, silent members last.
+    /// The gateways that can be called for `service`, in the order in which to try them: by its [`Balance`], silent members last. `turn` is
+    /// random, or the [`client_hash`](super::client_hash) for a Service with affinity.
     #[must_use]
     pub fn targets(&self, service: &str, turn: usize) -> Vec<(&MemberName, &Gateway)> {
-        let hosts = self.services.get(service).map(|it| &it.hosts);
-        let (mut silent, mut heard): (Vec<_>, Vec<_>) = hosts
-            .into_iter()
-            .flatten()
-            .filter_map(|host| self.peers.get_key_value(host))
-            .filter(|(_, peer)| peer.gateway.address.is_some())
-            .partition(|(_, peer)| peer.is_silent);
-        let first = turn.checked_rem(heard.len()).unwrap_or(0);
-        heard.rotate_left(first);
-        heard.append(&mut silent);
-        heard
-            .into_iter()
-            .map(|(name, peer)| (name, &peer.gateway))
-            .collect()
+        let Some(service) = self.services.get(service) else {
+            return Vec::new();
+        };
+        let has_address = |host: &&MemberName| {
+            let peer = self.peers.get(*host);
+            peer.is_some_and(|peer| peer.gateway.address.is_some())
+        };
+        let callable = service.hosts.iter().filter(has_address);
+        let (silent, mut heard): (Vec<_>, Vec<_>) =
+            callable.partition(|host| self.peers[*host].is_silent);
+        service.balance.sort(&mut heard, turn);
+        let hosts = heard.into_iter().chain(silent);
+        hosts.map(|host| (host, &self.peers[host].gateway)).collect()
     }
 
     /// The peer whose gateway has one of `keys`.

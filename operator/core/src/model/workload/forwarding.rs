@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{LocalService, Manifest, WorkloadSpec, services::ENDPOINTS_ANNOTATION};
-use crate::json::Json;
+use crate::{json::Json, level::Level};
 
 /// The label of gateway pods. A `NetworkPolicy` that names it is taken to let them pass.
 pub const GATEWAY_LABEL: &str = "hanse.dev/gateway";
@@ -39,13 +39,47 @@ pub struct ServicePort {
 }
 
 impl WorkloadSpec {
-    /// The Services that pods in other members can reach through gateways.
+    /// The Services of which pods in other members can reach each port through gateways.
     #[must_use]
     pub fn forwarded_services(&self) -> Vec<(LocalService, ServiceShape)> {
+        self.services_with_tcp()
+            .filter(|(manifest, ..)| has_only_tcp(manifest))
+            .map(|(_, service, shape)| (service, shape))
+            .collect()
+    }
+
+    /// The Services that gateways forward at `level`, each with its manifest.
+    pub(crate) fn exported_services(
+        &self,
+        level: Level,
+    ) -> impl Iterator<Item = (&Manifest, LocalService, ServiceShape)> {
+        self.services_with_tcp()
+            .filter(move |(manifest, ..)| level >= Level::SAFE_DATA || has_only_tcp(manifest))
+    }
+
+    fn services_with_tcp(&self) -> impl Iterator<Item = (&Manifest, LocalService, ServiceShape)> {
         self.services_with_backends()
             .filter(|(manifest, _)| self.is_forwarded(manifest))
-            .filter_map(|(manifest, service)| Some((service, shape_of(manifest)?)))
-            .collect()
+            .filter_map(|(manifest, service)| Some((manifest, service, shape_of(manifest).ok()?)))
+    }
+
+    /// A sentence about each Service that gateways cannot forward whole. An annotated Service has none: its author has chosen.
+    #[must_use]
+    pub fn forwarding_warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (manifest, service) in self.services_with_backends() {
+            let cause = match shape_of(manifest) {
+                _ if !self.is_forwarded(manifest) => continue,
+                Ok(_) if has_only_tcp(manifest) => continue,
+                Ok(_) => "gateways forward only its TCP ports",
+                Err(cause) => cause,
+            };
+            warnings.push(format!(
+                "Service {} does not reach across members: {cause}",
+                service.name
+            ));
+        }
+        warnings
     }
 
     /// The names of the forwarded Services that need no local endpoint beside a gateway. A gateway refuses callers from outside the
@@ -69,23 +103,32 @@ impl WorkloadSpec {
     }
 }
 
-/// `None` unless the Service has a cluster IP and only TCP ports.
-fn shape_of(service: &Manifest) -> Option<ServiceShape> {
+/// The selector and the TCP ports of a Service, or the reason why gateways cannot forward it.
+fn shape_of(service: &Manifest) -> Result<ServiceShape, &'static str> {
     let spec = &service.object()["spec"];
-    if spec["clusterIP"] == "None"
-        || spec["type"] == "ExternalName"
-        || spec["internalTrafficPolicy"] == "Local"
-    {
-        return None;
+    if spec["clusterIP"] == "None" || spec["type"] == "ExternalName" {
+        return Err("it has no cluster IP");
     }
-    let ports = spec["ports"]
-        .as_array()
-        .filter(|it| (1..=MAX_PORTS).contains(&it.len()))?;
+    if spec["internalTrafficPolicy"] == "Local" {
+        return Err("its internalTrafficPolicy is Local");
+    }
+    let ports = spec["ports"].as_array().unwrap_or_default();
     let shape = ServiceShape {
         selector: spec["selector"].clone(),
-        ports: ports.iter().map(port_of).collect::<Option<_>>()?,
+        ports: ports.iter().filter_map(port_of).collect(),
     };
-    (serde_json::to_vec(&shape).ok()?.len() <= MAX_SHAPE_BYTES).then_some(shape)
+    if !(1..=MAX_PORTS).contains(&shape.ports.len()) {
+        return Err("it needs 1 to 16 TCP ports");
+    }
+    if serde_json::to_vec(&shape).map_or(true, |bytes| bytes.len() > MAX_SHAPE_BYTES) {
+        return Err("its selector and ports exceed 2,048 bytes");
+    }
+    Ok(shape)
+}
+
+fn has_only_tcp(service: &Manifest) -> bool {
+    let ports = service.object()["spec"]["ports"].as_array();
+    ports.is_some_and(|ports| ports.iter().all(|port| port_of(port).is_some()))
 }
 
 fn port_of(port: &Json) -> Option<ServicePort> {
@@ -158,8 +201,7 @@ mod tests {
     use super::*;
     use crate::workload::{Mode, PlacementRules};
 
-    /// Whether Service `cache` is forwarded, and whether it is left to gateways.
-    fn verdict(patch: &Value, other: Option<Value>) -> (bool, bool) {
+    fn cache(patch: &Value, other: Option<Value>) -> WorkloadSpec {
         let mut service = json!({
             "apiVersion": "v1", "kind": "Service", "metadata": {"name": "cache"},
             "spec": {"selector": {"app": "cache"}, "ports": [{"port": 6379}]},
@@ -171,7 +213,12 @@ mod tests {
         });
         let manifests = [service, deployment].into_iter().chain(other).collect();
         let rules = PlacementRules::new(Mode::Divided);
-        let spec = WorkloadSpec::new(manifests, rules, &"shop".parse().unwrap()).unwrap();
+        WorkloadSpec::new(manifests, rules, &"shop".parse().unwrap()).unwrap()
+    }
+
+    /// Whether Service `cache` is forwarded, and whether it is left to gateways.
+    fn verdict(patch: &Value, other: Option<Value>) -> (bool, bool) {
+        let spec = cache(patch, other);
         (
             !spec.forwarded_services().is_empty(),
             !spec.services_left_to_gateways().is_empty(),
@@ -194,6 +241,38 @@ mod tests {
         ] {
             assert_eq!(verdict(&patch, None), (false, false), "{patch}");
         }
+    }
+
+    #[test]
+    fn a_udp_port_keeps_no_tcp_port_out_from_level_4_on() {
+        let ports = json!([{"name": "quic", "port": 443, "protocol": "UDP"}, {"name": "tls", "port": 443}]);
+        let spec = cache(&json!({"spec": {"ports": ports}}), None);
+        let exported = |level| -> Vec<String> {
+            let services = spec.exported_services(level);
+            let ports = services.flat_map(|(_, _, shape)| shape.ports);
+            ports.map(|port| port.name).collect()
+        };
+        assert_eq!(exported(Level::SAFE_DATA), ["tls"]);
+        assert_eq!(exported(Level::TRUST), [""; 0]);
+    }
+
+    #[test]
+    fn a_service_that_is_not_forwarded_whole_is_named_with_the_cause() {
+        let udp = json!({"name": "udp", "port": 53, "protocol": "UDP"});
+        let mixed = json!([udp, {"name": "tcp", "port": 53}]);
+        for (spec, cause) in [
+            (json!({"clusterIP": "None"}), "it has no cluster IP"),
+            (json!({"ports": [udp]}), "it needs 1 to 16 TCP ports"),
+            (json!({"ports": mixed}), "gateways forward only its TCP ports"),
+        ] {
+            assert_eq!(
+                cache(&json!({"spec": spec}), None).forwarding_warnings(),
+                [format!("Service cache does not reach across members: {cause}")]
+            );
+            let chosen = json!({"spec": spec, "metadata": {"annotations": {ENDPOINTS_ANNOTATION: "Local"}}});
+            assert_eq!(cache(&chosen, None).forwarding_warnings(), [""; 0]);
+        }
+        assert_eq!(cache(&json!({}), None).forwarding_warnings(), [""; 0]);
     }
 
     #[test]
