@@ -1779,6 +1779,26 @@ spec:
                       maxItems: 64
                       type: array
                       x-kubernetes-list-type: atomic
+                    failedProbes:
+                      description: Addresses that fail the probe of a name server, at most 64.
+                      items:
+                        description: An address that one name server leaves out of its answers while another address passes.
+                        properties:
+                          address:
+                            description: The IP address.
+                            maxLength: 45
+                            type: string
+                          member:
+                            description: The member whose name server probed it.
+                            maxLength: 63
+                            type: string
+                        required:
+                        - address
+                        - member
+                        type: object
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: atomic
                     host:
                       description: The DNS name.
                       maxLength: 253

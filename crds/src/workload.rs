@@ -40,7 +40,9 @@ pub use status::{
     Exclusion, FederatedWorkloadStatus, Fencing, PlacementState, PlacementStatus, StandbyStatus,
     Survives,
 };
-pub use traffic::{TrafficPolicy, TrafficProbe, TrafficRoute, TrafficStatus, TrafficTarget};
+pub use traffic::{
+    FailedProbe, TrafficPolicy, TrafficProbe, TrafficRoute, TrafficStatus, TrafficTarget,
+};
 
 use crate::schema;
 

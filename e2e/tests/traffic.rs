@@ -18,6 +18,7 @@ const SHOP: &str = "shop.apps.example.com";
 const ADMIN: &str = "admin.apps.example.com";
 const EXAMPLE: &str = include_str!("../../examples/traffic.yaml");
 const ROUTED: &str = r#"{.status.conditions[?(@.type=="Routed")].reason}"#;
+const TARGETS: &str = r#"{.spec.endpoints[?(@.dnsName=="shop.apps.example.com")].targets[*]}"#;
 
 const DNS_ENDPOINTS: &str = "
 apiVersion: apiextensions.k8s.io/v1
@@ -27,7 +28,7 @@ spec:
   group: externaldns.k8s.io
   scope: Namespaced
   names: {kind: DNSEndpoint, plural: dnsendpoints}
-  versions: [{name: v1alpha1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
+  versions: [{name: v1alpha1, served: true, storage: true, subresources: {status: {}}, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
 ";
 
 #[tokio::test(flavor = "multi_thread")]
@@ -82,6 +83,77 @@ async fn a_name_follows_its_workload_and_outlives_its_owners_cluster() -> Result
     fleet.end().await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run rare` runs it"]
+async fn a_name_and_a_drain_wait_for_external_dns() -> Result<()> {
+    let mut plans = MEMBERS.map(|member| MemberPlan::new(member).owner(HOME));
+    for plan in &mut plans[..2] {
+        plan.operator_flags
+            .push("--dns-external-zones=example.com".into());
+        plan.chart_values
+            .push(r#"dns.externalZones=["example.com"]"#.into());
+    }
+    let fleet = Fleet::federated("external-dns", plans).await?;
+    for member in &MEMBERS[..2] {
+        fleet.apply_yaml(member, DNS_ENDPOINTS).await?;
+    }
+    fleet.apply_yaml(HOME, EXAMPLE).await?;
+    for (member, number) in MEMBERS.into_iter().zip(1..) {
+        let ingress = json!({"ip": address(number)});
+        fleet
+            .assign_load_balancer(member, "shop", "storefront", ingress)
+            .await?;
+    }
+    let await_routed = async |reason| {
+        fleet
+            .await_value(HOME, "fwl/storefront", "shop", ROUTED, reason)
+            .await
+    };
+    await_routed("NotPublished").await?;
+    read_as_external_dns(&fleet, "bergen", "127.0.0.1 127.0.0.2 127.0.0.3").await?;
+    await_routed("Answered").await?;
+
+    fleet.hanse("riga", &["drain", "riga"]).await?;
+    await_routed("NotPublished").await?;
+    let replicas = async || {
+        fleet
+            .value("riga", "deployment/storefront", "shop", "{.spec.replicas}")
+            .await
+    };
+    let runs = async || {
+        ensure!(replicas().await? == "1");
+        Ok(())
+    };
+    hold_condition("the pod outlasts the TTL", Duration::from_secs(12), runs).await?;
+    // External-dns has moved to another member meanwhile.
+    read_as_external_dns(&fleet, HOME, "127.0.0.1 127.0.0.2").await?;
+    hold_condition("the pod stays for a TTL", Duration::from_secs(5), runs).await?;
+    fleet
+        .await_value(
+            "riga",
+            "deployment/storefront",
+            "shop",
+            "{.spec.replicas}",
+            "",
+        )
+        .await?;
+    await_routed("Answered").await?;
+    fleet.end().await
+}
+
+/// Waits for the record, and marks its object as the `crd` source of external-dns does.
+async fn read_as_external_dns(fleet: &Fleet, member: &str, targets: &str) -> Result<()> {
+    let (object, namespace) = ("dnsendpoint/example.com", "hanse-system");
+    fleet
+        .await_value(member, object, namespace, TARGETS, targets)
+        .await?;
+    let generation = fleet
+        .value(member, object, namespace, "{.metadata.generation}")
+        .await?;
+    let status = json!({"observedGeneration": generation.parse::<u64>()?});
+    fleet.set_status(member, namespace, object, status).await
+}
+
 /// The load balancer of the member with this number, from 1.
 fn address(member: u8) -> IpAddr {
     [127, 0, 0, member].into()
@@ -107,7 +179,7 @@ async fn await_record(fleet: &Fleet, targets: &str) -> Result<()> {
             "riga",
             "dnsendpoint/example.com",
             "hanse-system",
-            r#"{.spec.endpoints[?(@.dnsName=="shop.apps.example.com")].targets[*]}"#,
+            TARGETS,
             targets,
         )
         .await
@@ -244,12 +316,25 @@ async fn a_probe_takes_out_a_broken_balancer(
     let broken = TcpListener::bind((address(3), port)).await?;
     set_route(fleet, "probe", json!({"port": port, "path": "/healthz"})).await?;
     // Nothing listens at the first address.
-    let passing = [address(2)];
+    let is_probed = async {
+        prober.await_addresses(SHOP, &[address(2)]).await?;
+        let path = "{.status.traffic[0].failedProbes[*]['address','member']}";
+        let failed = "127.0.0.1 127.0.0.3 lubeck lubeck";
+        fleet
+            .await_value(HOME, "fwl/storefront", "shop", path, failed)
+            .await?;
+        fleet
+            .await_value(HOME, "fwl/storefront", "shop", ROUTED, "Answered")
+            .await
+    };
     tokio::select! {
         failed = serve(working, "200 OK") => failed?,
         failed = serve(broken, "502 Bad Gateway") => failed?,
-        probed = prober.await_addresses(SHOP, &passing) => probed?,
+        probed = is_probed => probed?,
     }
+    fleet
+        .await_value(HOME, "fwl/storefront", "shop", ROUTED, "ProbeFailed")
+        .await?;
     // Its owner allows no probe of private addresses.
     other.await_addresses(SHOP, &[1, 2, 3].map(address)).await?;
     set_route(fleet, "policy", json!("First")).await?;

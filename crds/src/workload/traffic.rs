@@ -70,7 +70,7 @@ pub struct TrafficProbe {
 }
 
 /// The DNS answer for a host name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 pub struct TrafficStatus {
     /// The DNS name.
     #[schemars(length(max = 253))]
@@ -80,4 +80,25 @@ pub struct TrafficStatus {
     #[schemars(length(max = 64), inner(length(max = 45)))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub addresses: Vec<String>,
+    /// Addresses that fail the probe of a name server, at most 64.
+    #[serde(
+        default,
+        rename = "failedProbes",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    #[schemars(length(max = 64))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub failed_probes: Vec<FailedProbe>,
+}
+
+/// An address that one name server leaves out of its answers while another address passes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[non_exhaustive]
+pub struct FailedProbe {
+    /// The IP address.
+    #[schemars(length(max = 45))]
+    pub address: String,
+    /// The member whose name server probed it.
+    #[schemars(length(max = 63))]
+    pub member: String,
 }

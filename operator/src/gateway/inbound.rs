@@ -73,7 +73,13 @@ async fn forward(router: &Router, call: Call) -> io::Result<()> {
         mut tunnel,
         mut slot,
         caller,
-        request: Request { service, port, client, .. },
+        request:
+            Request {
+                service,
+                port,
+                client,
+                ..
+            },
     } = call;
     let Some(port) = port else {
         return reply(&mut tunnel, Reply::Accepted).await;

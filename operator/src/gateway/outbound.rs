@@ -8,7 +8,10 @@ use std::{
 };
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use hanse_core::{gateway::{Table, client_hash}, id::MemberName};
+use hanse_core::{
+    gateway::{Table, client_hash},
+    id::MemberName,
+};
 use parking_lot::Mutex;
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -188,7 +191,12 @@ impl Target {
             count(Outcome::Overloaded);
             return reset(pod);
         };
-        let has_affinity = slot.current().view.services.get(service).map(|shared| shared.balance.has_affinity);
+        let has_affinity = slot
+            .current()
+            .view
+            .services
+            .get(service)
+            .map(|shared| shared.balance.has_affinity);
         let client = (has_affinity == Some(true)).then(|| client_hash(caller));
         // kube-proxy may still send connections here when a local pod has become ready.
         let port = self.request.port.as_deref().unwrap_or_default();
@@ -197,7 +205,8 @@ impl Target {
             count(Outcome::Forwarded);
             return relay_locally(pod, local).await;
         }
-        let Ok(Some((host, tunnel))) = Box::pin(timeout(CONNECT_TIMEOUT, self.call_any(client))).await
+        let Ok(Some((host, tunnel))) =
+            Box::pin(timeout(CONNECT_TIMEOUT, self.call_any(client))).await
         else {
             count(Outcome::Unreachable);
             self.warn("no other member took the connection");
@@ -229,7 +238,9 @@ impl Target {
             client,
             ..self.request.clone()
         };
-        let targets = table.view.targets(&request.service, client.unwrap_or_else(turn));
+        let targets = table
+            .view
+            .targets(&request.service, client.unwrap_or_else(turn));
         let (mut targets, mut calls) = (targets.into_iter(), FuturesUnordered::new());
         loop {
             if let Some((host, gateway)) = targets.next() {

@@ -104,7 +104,11 @@ impl Router {
     }
 
     /// A connection to one of `backends`. A `client` with session affinity gets the same pod each time, on all ports.
-    pub(super) async fn connect(&self, mut backends: Vec<SocketAddr>, client: Option<usize>) -> Option<TcpStream> {
+    pub(super) async fn connect(
+        &self,
+        mut backends: Vec<SocketAddr>,
+        client: Option<usize>,
+    ) -> Option<TcpStream> {
         let first = turn().checked_rem(backends.len())?;
         if let Some(client) = client {
             let mut pods: Vec<_> = backends.iter().map(SocketAddr::ip).collect();

@@ -68,7 +68,9 @@ impl Node {
 
 /// Greets each connection with `name`, and echoes all its bytes once the client has ended its side.
 async fn backend(name: u8) -> SocketAddr {
-    let listener = TcpListener::bind((IpAddr::from([127, 0, 2, name]), 0)).await.unwrap();
+    let listener = TcpListener::bind((IpAddr::from([127, 0, 2, name]), 0))
+        .await
+        .unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         loop {

@@ -1,8 +1,13 @@
 //! Writes one `DNSEndpoint` for each external zone into the operator's namespace, for the `crd` source of external-dns.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::Arc,
+    time::Duration,
+};
 
-use hanse_core::{traffic::Entry, workload::RoutePolicy};
+use hanse_core::{id::WorkloadKey, traffic::Entry, workload::RoutePolicy};
 use kube::{
     Api,
     api::{ApiResource, DynamicObject, GroupVersionKind, Patch},
@@ -15,7 +20,10 @@ use tokio::{
 use tracing::warn;
 
 use super::catalog::Catalog;
-use crate::cluster::{CallError, Cluster, Failures, applying, bounded, optional};
+use crate::{
+    cluster::{CallError, Cluster, Failures, applying, bounded, optional},
+    uplink::Uplink,
+};
 
 /// The least time between two writes of a zone.
 const PACE: Duration = Duration::from_secs(1);
@@ -23,9 +31,74 @@ const PACE: Duration = Duration::from_secs(1);
 /// Unchanged objects are written again after this time, in case they were edited or deleted.
 const RESYNC: Duration = Duration::from_mins(1);
 
+/// How often an object is checked until external-dns has read it.
+const POLL: Duration = Duration::from_secs(3);
+
+type Claims = Vec<(WorkloadKey, Arc<Entry>)>;
+
+/// The addresses that external-dns has read, by workload and host name.
+type Published = BTreeMap<WorkloadKey, BTreeMap<String, BTreeSet<IpAddr>>>;
+
+/// The `DNSEndpoint` of one zone, as it was last written.
+struct Written {
+    claims: Claims,
+    at: Instant,
+    uid: Option<String>,
+    /// The first generation of the object with the present record of each name.
+    since: BTreeMap<String, i64>,
+    /// The generation that external-dns has read.
+    observed: i64,
+}
+
+impl Written {
+    fn new(claims: Claims, object: &DynamicObject, before: Option<&Self>) -> Self {
+        let uid = object.metadata.uid.clone();
+        let mut last = BTreeMap::new();
+        for before in before.iter().filter(|before| before.uid == uid) {
+            for (_, entry) in &before.claims {
+                let since = before.since[&entry.route.host];
+                last.insert(&entry.route.host, (addresses(entry), since));
+            }
+        }
+        let mut since = BTreeMap::new();
+        for (_, entry) in &claims {
+            let generation = match last.get(&entry.route.host) {
+                Some((known, generation)) if *known == addresses(entry) => *generation,
+                _ => object.metadata.generation.unwrap_or(1),
+            };
+            since.insert(entry.route.host.clone(), generation);
+        }
+        Self {
+            claims,
+            at: Instant::now(),
+            uid,
+            since,
+            observed: object.data["status"]["observedGeneration"]
+                .as_i64()
+                .unwrap_or(0),
+        }
+    }
+
+    fn is_current(&self, claims: &Claims) -> bool {
+        let is_read = self.since.values().all(|since| *since <= self.observed);
+        self.claims == *claims && self.at.elapsed() < if is_read { RESYNC } else { POLL }
+    }
+
+    fn add_to(&self, published: &mut Published) {
+        for (workload, entry) in &self.claims {
+            let host = &entry.route.host;
+            if self.since[host] <= self.observed {
+                let by_name = published.entry(workload.clone()).or_default();
+                by_name.insert(host.clone(), addresses(entry));
+            }
+        }
+    }
+}
+
 /// Ends only with the catalog.
 pub(crate) async fn keep_dns_endpoints(
     cluster: &Cluster,
+    uplink: &Uplink,
     mut catalogs: watch::Receiver<Arc<Catalog>>,
 ) {
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(
@@ -34,71 +107,94 @@ pub(crate) async fn keep_dns_endpoints(
         "DNSEndpoint",
     ));
     let api = Api::namespaced_with(cluster.client.clone(), &cluster.namespace, &resource);
-    let mut written: BTreeMap<String, (Vec<Arc<Entry>>, Instant)> = BTreeMap::new();
+    let mut written: BTreeMap<String, Written> = BTreeMap::new();
+    let mut reported = Published::new();
     let mut failures = Failures::default();
+    // Each heartbeat changes the catalog.
     while catalogs.changed().await.is_ok() {
         let catalog = catalogs.borrow_and_update().clone();
-        for zone in catalog
-            .name_servers
-            .keys()
-            .filter(|zone| catalog.zones.0[*zone].external && catalog.is_complete(zone))
+        let zones = catalog.name_servers.keys();
+        for zone in
+            zones.filter(|zone| catalog.zones.0[*zone].external && catalog.is_complete(zone))
         {
-            let is_inside = |it: &&Arc<Entry>| {
-                catalog
-                    .zones
-                    .enclosing(&it.route.host)
-                    .is_some_and(|(name, _)| name == zone)
-            };
-            let entries: Vec<_> = catalog
-                .directory
-                .entries()
-                .filter(is_inside)
-                .cloned()
-                .collect();
-            if written
-                .get(zone)
-                .is_some_and(|(last, at)| *last == entries && at.elapsed() < RESYNC)
-            {
+            let claims = claims_in(&catalog, zone);
+            let before = written.get(zone);
+            if before.is_some_and(|before| before.is_current(&claims)) {
                 continue;
             }
-            let outcome = write(&api, zone, &entries).await;
+            let outcome = write(&api, zone, &claims).await;
             if let Some(error) = failures.first(&outcome) {
                 warn!(zone, %error, "cannot write a DNSEndpoint; is the CRD of external-dns installed?");
             }
-            if outcome.is_ok() {
-                written.insert(zone.clone(), (entries, Instant::now()));
+            if let Ok(object) = outcome {
+                written.insert(zone.clone(), Written::new(claims, &object, before));
+                reported = report(uplink, &written, &reported);
             }
         }
         sleep(PACE).await;
     }
 }
 
+fn claims_in(catalog: &Catalog, zone: &str) -> Claims {
+    let inside = catalog.directory.claims().filter(|(_, entry)| {
+        let enclosing = catalog.zones.enclosing(&entry.route.host);
+        enclosing.is_some_and(|(name, _)| name == zone)
+    });
+    inside
+        .map(|(workload, entry)| (workload.clone(), entry.clone()))
+        .collect()
+}
+
+/// Tells the leader which records external-dns has read, and returns these records.
+fn report(uplink: &Uplink, written: &BTreeMap<String, Written>, before: &Published) -> Published {
+    let mut published = Published::new();
+    for zone in written.values() {
+        zone.add_to(&mut published);
+    }
+    for key in before.keys().chain(published.keys()) {
+        let by_name = published.get(key).cloned().unwrap_or_default();
+        uplink.report_names(key, |report| report.published = by_name);
+    }
+    published
+}
+
 /// A name without a known address keeps its stored records.
 async fn write(
     api: &Api<DynamicObject>,
     zone: &str,
-    entries: &[Arc<Entry>],
-) -> Result<(), CallError> {
-    let stored = optional(api.get(zone))
-        .await?
-        .map(|it| it.data)
-        .unwrap_or_default();
+    claims: &Claims,
+) -> Result<DynamicObject, CallError> {
+    let stored = optional(api.get(zone)).await?;
+    let stored_endpoints = stored
+        .as_ref()
+        .and_then(|object| object.data["spec"]["endpoints"].as_array());
     let mut endpoints = Vec::new();
-    for entry in entries {
+    for (_, entry) in claims {
         if entry.endpoints.is_empty() {
-            let stored = stored["spec"]["endpoints"].as_array().into_iter().flatten();
+            let kept = stored_endpoints.into_iter().flatten();
             endpoints.extend(
-                stored
-                    .filter(|it| it["dnsName"] == entry.route.host)
+                kept.filter(|record| record["dnsName"] == entry.route.host)
                     .cloned(),
             );
         }
         endpoints.extend(records(Entry::clone(entry)));
     }
+    let is_unchanged = stored_endpoints == Some(&endpoints);
+    if let Some(stored) = stored.filter(|_| is_unchanged) {
+        return Ok(stored);
+    }
     let object = json!({"apiVersion": "externaldns.k8s.io/v1alpha1", "kind": "DNSEndpoint", "metadata": {"name": zone}, "spec": {"endpoints": endpoints}});
-    bounded(api.patch(zone, &applying(), &Patch::Apply(object)))
-        .await
-        .map(drop)
+    bounded(api.patch(zone, &applying(), &Patch::Apply(object))).await
+}
+
+/// The addresses in the records of `entry`.
+fn addresses(entry: &Entry) -> BTreeSet<IpAddr> {
+    let mut entry = entry.clone();
+    entry.route.policy = RoutePolicy::All;
+    [false, true]
+        .into_iter()
+        .flat_map(|is_ipv6| entry.addresses(is_ipv6, 0))
+        .collect()
 }
 
 fn records(mut entry: Entry) -> Vec<Value> {

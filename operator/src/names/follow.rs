@@ -162,6 +162,9 @@ impl Follower<'_> {
             }
         }
         self.probes.aim(&key, row.as_ref());
+        let failed = row.as_ref().map(|row| self.probes.failed(&key, row));
+        self.uplink
+            .report_names(&key, |report| report.failed = failed.unwrap_or_default());
         self.catalog.challenges.remove(&key);
         let Some(row) = row else { return };
         let challenges = row.challenges();

@@ -171,6 +171,31 @@ impl<'a> Probes<'a> {
         })
     }
 
+    /// The addresses of one workload that fail, by host name.
+    pub(super) fn failed(
+        &self,
+        key: &WorkloadKey,
+        row: &Routed,
+    ) -> BTreeMap<String, BTreeSet<IpAddr>> {
+        let mut failed: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for route in &row.claim.routes {
+            let endpoints = row
+                .hosts
+                .values()
+                .filter(|host| host.presence == Presence::Heard)
+                .filter_map(|host| host.endpoint(route));
+            for address in endpoints.flat_map(|endpoint| &endpoint.addresses) {
+                if !self.passes(key, row, route, *address) {
+                    failed
+                        .entry(route.host.clone())
+                        .or_default()
+                        .insert(*address);
+                }
+            }
+        }
+        failed
+    }
+
     /// Waits for workloads with an address that has begun to fail or to pass.
     pub(super) async fn changed(&self) -> BTreeSet<WorkloadKey> {
         self.wake.notified().await;

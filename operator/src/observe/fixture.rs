@@ -42,6 +42,7 @@ pub(crate) fn slice(owner: &str, member: &str, index: u64) -> Slice {
     Slice {
         names: OrdMap::new(),
         peers: OrdMap::new(),
+        old_records: OrdMap::new(),
         exports: OrdMap::new(),
         federation: FederationView {
             id: FederationId([1; 16]),
@@ -104,5 +105,6 @@ pub(crate) fn owned(hosts: BTreeMap<MemberName, HostStanding>) -> OwnedWorkload 
         shortage: None,
         lineage: None,
         rollout: None,
+        name_reports: BTreeMap::new(),
     }
 }

@@ -80,13 +80,15 @@ impl Rounds<'_> {
             Some(placement) => placement.prepared,
             None => removal.is_some_and(|removal| !removal.deleted && !removal.stops),
         };
-        if moves_away && let Some(wait) = self.workloads.leave_answers(key) {
+        let has_old_record = slice.old_records.contains_key(key);
+        if moves_away && let Some(wait) = self.workloads.leave_answers(key, has_old_record) {
+            let pending = if has_old_record {
+                "its pods stay until external-dns has read the new records, for at most 10 minutes"
+            } else {
+                "its pods stay until the DNS TTL expires"
+            };
             if let Some(removal) = removal {
-                self.reporter.removing(
-                    key,
-                    removal.epoch,
-                    "its pods stay until the DNS TTL expires",
-                );
+                self.reporter.removing(key, removal.epoch, pending);
             }
             return Next::After(wait);
         }

@@ -4,15 +4,20 @@ use hanse_core::{
     id::WorkloadKey,
     per_host::changed_keys,
     slice::{NameStanding, Slice},
+    traffic::NameReports,
+    workload::{Route, RoutePolicy},
 };
 use hanse_crds::{
-    Condition, ConditionStatus, FederatedWorkloadStatus, TrafficStatus,
+    Condition, ConditionStatus, FailedProbe, FederatedWorkloadStatus, TrafficStatus,
     condition::{ROUTED, set_condition},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 /// The bound of the CRD.
 const MAX_ADDRESSES: usize = 64;
+
+const NOT_PUBLISHED: &str = "waits until external-dns has read its DNSEndpoint: check that external-dns runs with `--source=crd`, and may update `dnsendpoints/status`";
+const PROBE_FAILED: &str = "has no address that passes its probe: see `status.traffic`, and check the load balancers and `probe`";
 
 /// Sets `traffic` and the condition `Routed`.
 pub(super) fn fill(
@@ -35,7 +40,17 @@ pub(super) fn fill(
     );
     for (number, route) in owned.spec.traffic.iter().enumerate() {
         let standing = slice.name_standing(key, route);
-        if let Some((reason, why)) = objection(&standing) {
+        let objection = objection(&standing)
+            .or_else(|| {
+                slice
+                    .awaits_record(key, route)
+                    .then(|| ("NotPublished", NOT_PUBLISHED.into()))
+            })
+            .or_else(|| {
+                fails_all_probes(slice, key, route, &owned.name_reports)
+                    .then(|| ("ProbeFailed", PROBE_FAILED.into()))
+            });
+        if let Some((reason, why)) = objection {
             condition = Condition::new(
                 ROUTED,
                 ConditionStatus::False,
@@ -54,6 +69,7 @@ pub(super) fn fill(
             status.traffic.push(TrafficStatus {
                 host: route.host.clone(),
                 addresses,
+                failed_probes: failed_probes(route, &owned.name_reports),
             });
         }
     }
@@ -83,6 +99,42 @@ fn objection(standing: &NameStanding) -> Option<(&'static str, String)> {
     })
 }
 
+fn failed_probes(route: &Route, reports: &NameReports) -> Vec<FailedProbe> {
+    let mut probes = Vec::new();
+    for (member, report) in reports {
+        for address in report.failed.get(&route.host).into_iter().flatten() {
+            let mut probe = FailedProbe::default();
+            probe.address = address.to_string();
+            probe.member = member.to_string();
+            probes.push(probe);
+        }
+    }
+    probes.truncate(MAX_ADDRESSES);
+    probes
+}
+
+/// Whether a name server reaches no address of the answer, and has no other host to turn to.
+fn fails_all_probes(
+    slice: &Slice,
+    key: &WorkloadKey,
+    route: &Route,
+    reports: &NameReports,
+) -> bool {
+    let mut by_server = reports
+        .values()
+        .filter_map(|report| report.failed.get(&route.host));
+    by_server.any(|failed| {
+        let mut to_all_hosts = route.clone();
+        to_all_hosts.policy = RoutePolicy::All;
+        let NameStanding::Answered(hosts) = slice.name_standing(key, &to_all_hosts) else {
+            return false;
+        };
+        hosts
+            .iter()
+            .all(|(_, endpoint)| endpoint.addresses.is_subset(failed))
+    })
+}
+
 /// All workloads with host names if a zone, a claim to a name or a member's silence has changed.
 pub(super) fn affected<'a>(
     last: &'a Slice,
@@ -106,7 +158,8 @@ pub(super) fn affected<'a>(
         || newest
             .changed_workloads(last)
             .any(|key| routes(last, key) != routes(newest, key))
-        || last.heard != newest.heard;
+        || last.heard != newest.heard
+        || last.federation.level != newest.federation.level;
     let all = has_changed
         .then_some(&newest.workloads)
         .into_iter()

@@ -164,6 +164,7 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
         ))),
         stop.run_until_cancelled(Box::pin(names::keep_dns_endpoints(
             &cluster,
+            uplink,
             catalog.subscribe()
         ))),
         Box::pin(services::run(

@@ -213,7 +213,12 @@ impl<'a> Views<'a> {
             return true;
         };
         let digest = export.digest();
-        let known = self.rows.lock().exports.get(key).map(|known| known.digest());
+        let known = self
+            .rows
+            .lock()
+            .exports
+            .get(key)
+            .map(|known| known.digest());
         let statement = Statement::Export {
             workload: key.clone(),
             digest,

@@ -11,9 +11,11 @@ use hanse_core::{
     inspection::{Denial, Reply, SignedRequest},
     slice::{Reports, Slice},
     state::{Outcome, Succession},
+    traffic::NameReport,
     trial::{Trial, Tried},
     workload::WorkloadSpec,
 };
+use imbl::OrdMap;
 use tokio::{
     sync::{Notify, Semaphore, mpsc, oneshot, watch},
     time::Instant,
@@ -104,11 +106,15 @@ pub struct Uplink {
     to_inspect: Arc<Calls<SignedRequest, Reply>>,
     pub(super) own: Arc<Own>,
     reports: Arc<watch::Sender<Reports>>,
+    name_reports: Arc<watch::Sender<OwnNameReports>>,
     capacity: Arc<watch::Sender<OwnCapacity>>,
     slice: watch::Receiver<Option<Arc<Slice>>>,
     standing: watch::Receiver<UplinkStanding>,
     assurance: watch::Receiver<Assurance>,
 }
+
+/// This member's reports about the names in its zones.
+pub(super) type OwnNameReports = OrdMap<WorkloadKey, Arc<NameReport>>;
 
 /// This member, as the handle needs it.
 pub(super) struct Own {
@@ -132,6 +138,7 @@ pub(super) struct Ends {
     pub(super) pending: mpsc::Receiver<Pending>,
     pub(super) lanes: Lanes,
     pub(super) reports: watch::Receiver<Reports>,
+    pub(super) name_reports: watch::Receiver<OwnNameReports>,
     pub(super) capacity: watch::Receiver<OwnCapacity>,
     pub(super) slice: watch::Sender<Option<Arc<Slice>>>,
     pub(super) standing: watch::Sender<UplinkStanding>,
@@ -160,6 +167,7 @@ impl Uplink {
         let (to_inspect, open_to_inspect) =
             Calls::new(INSPECTIONS_AT_ONCE, |why| Err(Denial::Unavailable(why)));
         let (reports, reports_rx) = watch::channel(Reports::default());
+        let (name_reports, name_reports_rx) = watch::channel(OwnNameReports::new());
         let (capacity, capacity_rx) = watch::channel(OwnCapacity::default());
         let (slice_tx, slice) = watch::channel(None);
         let (standing_tx, standing) = watch::channel(UplinkStanding::default());
@@ -173,6 +181,7 @@ impl Uplink {
             to_inspect: Arc::new(to_inspect),
             own: Arc::new(own),
             reports: Arc::new(reports),
+            name_reports: Arc::new(name_reports),
             capacity: Arc::new(capacity),
             slice,
             standing,
@@ -188,6 +197,7 @@ impl Uplink {
                 to_inspect: open_to_inspect,
             },
             reports: reports_rx,
+            name_reports: name_reports_rx,
             capacity: capacity_rx,
             slice: slice_tx,
             standing: standing_tx,
@@ -306,6 +316,24 @@ impl Uplink {
             let changed = *current != reports;
             *current = reports;
             changed
+        });
+    }
+
+    /// Changes this member's report about the host names of one workload.
+    pub(crate) fn report_names(&self, key: &WorkloadKey, change: impl FnOnce(&mut NameReport)) {
+        self.name_reports.send_if_modified(|reports| {
+            let before = reports.get(key).cloned().unwrap_or_default();
+            let mut report = NameReport::clone(&before);
+            change(&mut report);
+            if report == *before {
+                return false;
+            }
+            if report == NameReport::default() {
+                reports.remove(key);
+            } else {
+                reports.insert(key.clone(), report.into());
+            }
+            true
         });
     }
 

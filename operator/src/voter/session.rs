@@ -13,6 +13,7 @@ use hanse_core::{
     mutation::as_told_by,
     slice::{Known, PlacementReport, Standing, TableDifference},
     state::State,
+    traffic::NameReport,
     trial::alike,
 };
 use serde::Serialize;
@@ -244,6 +245,7 @@ impl Session {
         if self.role == Role::Active {
             self.leader.change_standing(|standing| {
                 standing.reports.remove_all_at(&self.name);
+                standing.name_reports.remove_all_at(&self.name);
             });
         }
         while let Some(message) = up.next().await {
@@ -259,6 +261,7 @@ impl Session {
                     }
                 }
                 Some(up::Message::Reports(bytes)) => self.reports(&bytes),
+                Some(up::Message::NameReports(bytes)) => self.name_reports(&bytes),
                 Some(up::Message::Capacity(capacity)) => {
                     self.capacity(&capacity.measured);
                     Ok(())
@@ -310,6 +313,40 @@ impl Session {
                 reports.insert(workload, self.name.clone(), report.into());
             }
         });
+        Ok(())
+    }
+
+    /// Takes over the reports about the names that this member serves.
+    fn name_reports(&self, bytes: &[u8]) -> Result<(), Status> {
+        let difference: TableDifference<WorkloadKey, NameReport> = serde_json::from_slice(bytes)
+            .map_err(|error| {
+                Status::invalid_argument(format!("the name reports are not readable: {error}"))
+            })?;
+        let state = self.leader.ledger.state();
+        let Some(server) = state
+            .members
+            .get(&self.name)
+            .filter(|_| self.role == Role::Active)
+        else {
+            return Ok(());
+        };
+        self.leader
+            .change_standing(|Standing { name_reports, .. }| {
+                for workload in &difference.gone {
+                    name_reports.remove(workload, &self.name);
+                }
+                for (key, mut report) in difference.set {
+                    let Some(workload) = state.workloads.get(&key) else {
+                        continue;
+                    };
+                    let routes = &workload.newest().traffic;
+                    report.restrict(|name| {
+                        server.zones.serve(&key.owner, name)
+                            && routes.iter().any(|route| route.host == name)
+                    });
+                    name_reports.insert(key, self.name.clone(), report.into());
+                }
+            });
         Ok(())
     }
 

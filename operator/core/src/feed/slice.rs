@@ -32,7 +32,7 @@ use crate::{
     state::{Lease, Removal, Seat, State, Succession},
     suspicion::Suspects,
     timings::Timings,
-    traffic::Routed,
+    traffic::{NameReport, Routed},
     workload::{ManifestId, Share, is_default},
     zone::Zones,
 };
@@ -89,6 +89,9 @@ pub struct Slice {
     /// The workloads with a host name in this member's zones.
     #[serde(default, skip_serializing_if = "OrdMap::is_empty")]
     pub names: OrdMap<WorkloadKey, Arc<Routed>>,
+    /// The workloads that leave this member while external-dns may still publish its addresses.
+    #[serde(default, skip_serializing_if = "OrdMap::is_empty")]
+    pub old_records: OrdMap<WorkloadKey, ()>,
     /// The gateways of each tenant for which this member's gateway takes part.
     #[serde(default, skip_serializing_if = "OrdMap::is_empty")]
     pub peers: OrdMap<Tenant, Arc<Peers>>,
@@ -268,6 +271,8 @@ pub struct Reports {
 pub struct Standing {
     /// The members' last reports.
     pub reports: PerHost<Arc<PlacementReport>>,
+    /// The last reports of the members with a zone.
+    pub name_reports: PerHost<Arc<NameReport>>,
     /// The planner's last diagnosis of each workload.
     pub diagnoses: OrdMap<WorkloadKey, Diagnosis>,
     /// The findings that workloads with the same needs share.
@@ -336,7 +341,9 @@ impl Slice {
     /// The workloads whose placement or removal here is another than in `older`, or is gone.
     pub fn changed_here<'a>(&'a self, older: &'a Self) -> impl Iterator<Item = &'a WorkloadKey> {
         let placed = changed_keys(&older.placements, &self.placements);
-        placed.chain(changed_keys(&older.removals, &self.removals))
+        placed
+            .chain(changed_keys(&older.removals, &self.removals))
+            .chain(changed_keys(&older.old_records, &self.old_records))
     }
 
     /// The planner's findings that apply to `workload`.

@@ -6,6 +6,7 @@
 mod challenges;
 mod directory;
 mod endpoints;
+mod report;
 mod routed;
 #[cfg(test)]
 mod tests;
@@ -15,4 +16,6 @@ pub use directory::{Directory, Entry, Listing};
 pub use endpoints::{
     Endpoint, MAX_ADDRESSES, SignedEndpoints, external_addresses, is_public, published,
 };
+pub(crate) use report::is_external;
+pub use report::{NameReport, NameReports};
 pub use routed::{Backend, Claim, Presence, Routed};

@@ -43,6 +43,9 @@ const RESOLVE_WITHIN: Duration = Duration::from_secs(2);
 /// Added to the TTL: name servers hear of a change a moment later, and resolvers round up.
 const CACHE_MARGIN: Duration = Duration::from_secs(3);
 
+/// The longest wait for external-dns, which may not run at all.
+const PUBLISHED_WITHIN: Duration = Duration::from_mins(10);
+
 /// The host names of one workload.
 #[derive(Default)]
 pub(super) struct Exposure {
@@ -53,6 +56,8 @@ pub(super) struct Exposure {
     /// How long its pods stay after it has left the answers. Zero if its successor waits for them.
     grace: Duration,
     leaving_since: Option<Instant>,
+    /// Since when no answer has its addresses.
+    unlisted_since: Option<Instant>,
     /// The addresses of load balancers that have a DNS name.
     resolved: BTreeMap<String, BTreeSet<IpAddr>>,
     resolved_at: Option<Instant>,
@@ -111,15 +116,30 @@ impl Workloads {
             exposure.targets = targets.collect();
             exposure.challenge_stores = verified.challenge_stores();
             exposure.leaving_since = None;
+            exposure.unlisted_since = None;
             exposure.grace = grace;
         });
     }
 
-    /// Notes that this host has left the DNS answers. Returns how long clients may still come.
-    pub(crate) fn leave_answers(&self, key: &WorkloadKey) -> Option<Duration> {
+    /// Notes that this host leaves the DNS answers, which takes longer while external-dns `has_old_record`. Returns how long clients may still come.
+    pub(crate) fn leave_answers(
+        &self,
+        key: &WorkloadKey,
+        has_old_record: bool,
+    ) -> Option<Duration> {
         self.with(key, |state| {
-            let exposure = state.exposure.as_mut()?;
-            let since = exposure.leaving_since.get_or_insert_with(Instant::now);
+            let exposure = state
+                .exposure
+                .as_mut()
+                .filter(|exposure| !exposure.grace.is_zero())?;
+            let waited = exposure
+                .leaving_since
+                .get_or_insert_with(Instant::now)
+                .elapsed();
+            if has_old_record && exposure.unlisted_since.is_none() && waited < PUBLISHED_WITHIN {
+                return PUBLISHED_WITHIN.checked_sub(waited);
+            }
+            let since = exposure.unlisted_since.get_or_insert_with(Instant::now);
             exposure
                 .grace
                 .checked_sub(since.elapsed())

@@ -15,7 +15,7 @@ use crate::{
     peer::proto::federation::{Acknowledgement, Capacity, Down, Heartbeat, down, up},
     uplink::{
         attach::{Attached, DownStream, StreamEnd, Target, UpStream, usable},
-        handle::OwnCapacity,
+        handle::{OwnCapacity, OwnNameReports},
     },
 };
 
@@ -27,6 +27,7 @@ pub(super) struct Conversation {
     pub(super) beat: Interval,
     /// The reports that were sent on this stream.
     reported: Reports,
+    reported_names: OwnNameReports,
     /// When a heartbeat was last acknowledged, to detect a leader that no longer answers.
     last_answer: Instant,
     /// Whether any heartbeat was acknowledged.
@@ -85,6 +86,7 @@ impl Task {
         self.send_capacity(&up)?;
         self.commands.resume(&up, welcome.sequence)?;
         self.reports.mark_changed();
+        self.name_reports.mark_changed();
         let timings = usable(welcome.lease_ms, welcome.heartbeat_ms)?;
         self.follow(timings);
         Ok(Conversation {
@@ -93,6 +95,7 @@ impl Task {
             down,
             beat: beat(self.timings),
             reported: Reports::default(),
+            reported_names: OwnNameReports::new(),
             last_answer: Instant::now(),
             is_answered: false,
             another_leads: self.another_leads(),
@@ -117,6 +120,7 @@ impl Task {
                 Err(StreamEnd::AnotherLeads)
             }
             Ok(()) = self.reports.changed() => self.send_reports(open),
+            Ok(()) = self.name_reports.changed() => self.send_name_reports(open),
             Ok(()) = self.capacity.changed() => self.send_capacity(&open.up),
             pending = self.commands.next() => self.commands.send(&open.up, pending),
             asked = self.lanes.questions.next() => self.lanes.questions.send(&open.up, asked),
@@ -169,6 +173,17 @@ impl Task {
         // The types of hanse-core have string keys and no fallible serialisers.
         let bytes = serde_json::to_vec(&difference).unwrap_or_default();
         open.up.send(up::Message::Reports(bytes))
+    }
+
+    fn send_name_reports(&mut self, open: &mut Conversation) -> Result<(), StreamEnd> {
+        let reports = self.name_reports.borrow_and_update().clone();
+        let difference = TableDifference::between(&open.reported_names, &reports);
+        open.reported_names = reports;
+        if difference.is_empty() {
+            return Ok(());
+        }
+        let bytes = serde_json::to_vec(&difference).unwrap_or_default();
+        open.up.send(up::Message::NameReports(bytes))
     }
 
     fn send_capacity(&mut self, up: &UpStream) -> Result<(), StreamEnd> {

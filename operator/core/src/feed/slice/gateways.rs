@@ -107,7 +107,12 @@ impl GatewayRows {
         }
     }
 
-    fn follow_export(&mut self, key: &WorkloadKey, now: Moment<'_>, told: &mut BTreeSet<MemberName>) {
+    fn follow_export(
+        &mut self,
+        key: &WorkloadKey,
+        now: Moment<'_>,
+        told: &mut BTreeSet<MemberName>,
+    ) {
         let ready = |host: &MemberName| Some(now.standing.reports.get(key, host)?.ready);
         let export = Export::balanced(now.state, key, ready).map(Arc::new);
         if !set(&mut self.exports, key, export.clone()) {

@@ -25,6 +25,9 @@ impl Slice {
     /// The row `is`, completed from `was`, the same workload's row in this slice.
     fn keep_of(&self, was: &OwnedWorkload, is: &OwnedWorkload) -> OwnedWorkload {
         let mut row = is.clone();
+        if lacks_plan(is) && is.name_reports.is_empty() {
+            row.name_reports.clone_from(&was.name_reports);
+        }
         if lacks_plan(is) && !lacks_plan(was) {
             row.diagnosis = Diagnosis {
                 // The numbers of findings are valid for one leader only.

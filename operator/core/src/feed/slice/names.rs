@@ -4,7 +4,8 @@ use super::{OwnedWorkload, Slice};
 use crate::{
     command::Attributes,
     id::{MemberName, OwnerName, WorkloadKey},
-    traffic::{Backend, Claim, Endpoint, Presence, Routed},
+    level::Level,
+    traffic::{Backend, Claim, Endpoint, Presence, Routed, is_external},
     workload::{Preference, Route, WorkloadSpec},
 };
 
@@ -93,15 +94,32 @@ impl Slice {
         {
             return NameStanding::Taken(oldest.clone());
         }
+        let hosts = self.routed(key).map(|row| row.choose(route, |_| true));
+        NameStanding::Answered(hosts.unwrap_or_default())
+    }
+
+    /// Whether only external-dns serves `route`, and has yet to read its addresses.
+    #[must_use]
+    pub fn awaits_record(&self, key: &WorkloadKey, route: &Route) -> bool {
+        let members = self.members.values().filter(|row| !row.lease.is_revoked());
+        let is_published = || {
+            let rows = self.routed(key).zip(self.workload(key));
+            rows.is_some_and(|(row, workload)| row.is_published(route, &workload.name_reports))
+        };
+        self.federation.level >= Level::SAFE_DATA
+            && is_external(members.map(|row| &row.zones), &key.owner, &route.host)
+            && !is_published()
+    }
+
+    fn routed(&self, key: &WorkloadKey) -> Option<Routed> {
         let describe = |name: &MemberName| {
             self.members
                 .get(name)
                 .map(|row| (&row.owner, &row.attributes))
         };
-        let row = self
-            .workload(key)
-            .and_then(|it| routed(it, describe, |name| self.heard_of(name).silent));
-        NameStanding::Answered(row.map(|it| it.choose(route, |_| true)).unwrap_or_default())
+        routed(self.workload(key)?, describe, |name| {
+            self.heard_of(name).silent
+        })
     }
 
     /// The position of a new name outside all zones, if `edit` also drops a name in a zone. That is most likely a typing error.

@@ -14,6 +14,7 @@ use crate::{
     rollout::Progress,
     schedule::{Diagnosis, Shortage},
     shared,
+    traffic::NameReports,
     workload::WorkloadSpec,
 };
 
@@ -47,6 +48,9 @@ pub struct OwnedWorkload {
     /// Its rollout, with `spec.rollout`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Box<Progress>>,
+    /// The name servers' reports about its host names.
+    #[serde(skip_serializing_if = "NameReports::is_empty")]
+    pub name_reports: NameReports,
 }
 
 impl OwnedWorkload {
@@ -90,6 +94,8 @@ struct Sent {
     lineage: Option<Lineage>,
     #[serde(default)]
     rollout: Option<Box<Progress>>,
+    #[serde(default)]
+    name_reports: NameReports,
 }
 
 impl TryFrom<Sent> for OwnedWorkload {
@@ -109,6 +115,7 @@ impl TryFrom<Sent> for OwnedWorkload {
             shortage: sent.shortage,
             lineage: sent.lineage,
             rollout: sent.rollout,
+            name_reports: sent.name_reports,
         })
     }
 }

@@ -21,6 +21,7 @@ use crate::{
     id::{Digest, Epoch, Generation, MemberName, WorkloadKey},
     rollout::{Assignment, Progress, Restarts},
     schedule::{Diagnosis, Shortage},
+    traffic::NameReports,
     workload::{ManifestId, Share},
 };
 
@@ -286,6 +287,8 @@ pub(super) struct WorkloadPart {
     lineage: Option<Lineage>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     rollout: Option<Box<Progress>>,
+    #[serde(default, skip_serializing_if = "NameReports::is_empty")]
+    name_reports: NameReports,
 }
 
 impl Row for OwnedWorkload {
@@ -302,6 +305,7 @@ impl Row for OwnedWorkload {
             diagnosis: self.diagnosis.clone(),
             shortage: self.shortage.clone(),
             lineage: self.lineage.clone(),
+            name_reports: self.name_reports.clone(),
             rollout: self.rollout.clone(),
         }
     }
@@ -318,6 +322,7 @@ impl Row for OwnedWorkload {
             diagnosis: part.diagnosis,
             shortage: part.shortage,
             lineage: part.lineage,
+            name_reports: part.name_reports,
             rollout: part.rollout,
         }
     }

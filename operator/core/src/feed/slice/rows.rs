@@ -160,6 +160,12 @@ pub(super) fn workload(
         hosts: hosts(state, standing, key),
         diagnosis: standing.diagnoses.get(key).cloned().unwrap_or_default(),
         shortage: standing.shortages.get(key).cloned(),
+        name_reports: { standing.name_reports.of(key) }
+            .filter(|(server, _)| {
+                { state.members.get(*server) }.is_some_and(|member| member.lease.is_held())
+            })
+            .map(|(server, report)| (server.clone(), report.clone()))
+            .collect(),
     }))
 }
 

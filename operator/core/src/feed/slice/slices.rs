@@ -14,10 +14,11 @@ use super::{
 };
 use crate::{
     id::{MemberName, OwnerName, WorkloadKey},
+    level::Level,
     per_host::changed_keys,
     schedule::Findings,
     state::{Removal, State},
-    traffic::Routed,
+    traffic::{Routed, is_external},
 };
 
 /// The slices of all members, as of one state and one standing. A clone costs nothing.
@@ -46,6 +47,7 @@ struct OfHost {
     placements: OrdMap<WorkloadKey, Arc<AssignedPlacement>>,
     removals: OrdMap<WorkloadKey, Removal>,
     names: OrdMap<WorkloadKey, Arc<Routed>>,
+    old_records: OrdMap<WorkloadKey, ()>,
 }
 
 /// The rows that each member of one owner receives.
@@ -56,6 +58,30 @@ struct OfOwner {
     name_servers: OrdSet<MemberName>,
     workloads: OrdMap<WorkloadKey, Arc<OwnedWorkload>>,
     findings: OrdMap<u64, Arc<Findings>>,
+}
+
+impl OfOwner {
+    /// Whether external-dns has yet to read the addresses of a host name of the workload `key`.
+    fn awaits_records(&self, state: &State, key: &WorkloadKey, row: &Routed) -> bool {
+        let Some(workload) = self
+            .workloads
+            .get(key)
+            .filter(|_| state.level >= Level::SAFE_DATA)
+        else {
+            return false;
+        };
+        row.claim.routes.iter().any(|route| {
+            let servers = self
+                .name_servers
+                .iter()
+                .filter_map(|server| state.members.get(server));
+            let zones = servers
+                .filter(|server| !server.lease.is_revoked())
+                .map(|server| &server.zones);
+            is_external(zones, &key.owner, &route.host)
+                && !row.is_published(route, &workload.name_reports)
+        })
+    }
 }
 
 /// The members for which a change is more than a new ledger height or news of other members.
@@ -134,6 +160,7 @@ impl Slices {
             workloads: owner.workloads,
             findings: owner.findings,
             names: host.names,
+            old_records: host.old_records,
             peers: gateway.peers,
             exports: gateway.exports,
         })
@@ -148,7 +175,7 @@ impl Slices {
         self.tell_hosts(&state, &mut news);
         let mut workloads = self.tell_owners(&state, &standing, &mut news);
         workloads.extend(self.follow_zones(&state));
-        self.tell_name_servers(&workloads, &mut news);
+        self.tell_name_servers(&state, &workloads, &mut news);
         self.tell_gateways(&state, &standing, &mut news);
         self.tell_findings(&standing, &mut news);
         self.list_members(&state, &standing, &mut news);
@@ -187,6 +214,7 @@ impl Slices {
         let (now, hearing) = (&self.state, &self.standing);
         let mut workloads = now.decided_since(before);
         workloads.extend(hearing.reports.changed_since(&heard.reports));
+        workloads.extend(hearing.name_reports.changed_since(&heard.name_reports));
         workloads.extend(changed_keys(&heard.diagnoses, &hearing.diagnoses));
         workloads.extend(changed_keys(&heard.shortages, &hearing.shortages));
         // Whether the lease of a host is held is in the row of the workload, and so is how the host is.
@@ -194,6 +222,7 @@ impl Slices {
         for host in members.chain(hearing.others_than(heard)) {
             let here = now.placements.at(host).chain(now.prepared.at(host));
             workloads.extend(here.chain(now.removals.at(host)));
+            workloads.extend(hearing.name_reports.at(host));
         }
         let mut served = BTreeSet::new();
         for key in workloads {
@@ -223,11 +252,9 @@ impl Slices {
             }
             self.hosts.entry(name.clone()).or_default().names.clear();
             for zone in old.0.into_values() {
-                self.owners
-                    .entry(zone.owner)
-                    .or_default()
-                    .name_servers
-                    .remove(name);
+                let table = self.owners.entry(zone.owner).or_default();
+                table.name_servers.remove(name);
+                workloads.extend(table.workloads.keys().cloned());
             }
             for zone in new.0.into_values() {
                 let table = self.owners.entry(zone.owner).or_default();
@@ -238,7 +265,12 @@ impl Slices {
         workloads
     }
 
-    fn tell_name_servers(&mut self, workloads: &BTreeSet<WorkloadKey>, news: &mut News) {
+    fn tell_name_servers(
+        &mut self,
+        before: &State,
+        workloads: &BTreeSet<WorkloadKey>,
+        news: &mut News,
+    ) {
         let describe = |name: &MemberName| {
             self.state
                 .members
@@ -255,6 +287,17 @@ impl Slices {
                 .get(key)
                 .and_then(|it| routed(it, describe, is_silent))
                 .map(Arc::new);
+            let is_outdated = row
+                .as_ref()
+                .is_some_and(|row| table.awaits_records(&self.state, key, row));
+            for host in before.hosts_of(key).chain(self.state.hosts_of(key)) {
+                let leaves = self.state.removals.get(key, host).is_some()
+                    || self.state.prepared.get(key, host).is_some();
+                let old_records = &mut self.hosts.entry(host.clone()).or_default().old_records;
+                if set(old_records, key, (is_outdated && leaves).then_some(())) {
+                    news.members.insert(host.clone());
+                }
+            }
             for server in &table.name_servers {
                 let Some(member) = self.state.members.get(server) else {
                     continue;

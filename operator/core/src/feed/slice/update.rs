@@ -59,6 +59,9 @@ pub struct Difference {
     /// Changes of the names in its zones.
     #[serde(default, skip_serializing_if = "TableDifference::is_empty")]
     pub names: TableDifference<WorkloadKey, Arc<Routed>>,
+    /// Changes of the workloads whose records may still lead here.
+    #[serde(default, skip_serializing_if = "TableDifference::is_empty")]
+    pub old_records: TableDifference<WorkloadKey, ()>,
     /// Changes of its tenants' gateways.
     #[serde(default, skip_serializing_if = "TableDifference::is_empty")]
     pub peers: TableDifference<Tenant, Arc<Peers>>,
@@ -82,6 +85,7 @@ impl Difference {
             workloads: TableDifference::between(&from.workloads, &to.workloads),
             findings: TableDifference::between(&from.findings, &to.findings),
             names: TableDifference::between(&from.names, &to.names),
+            old_records: TableDifference::between(&from.old_records, &to.old_records),
             peers: TableDifference::between(&from.peers, &to.peers),
             exports: TableDifference::between(&from.exports, &to.exports),
             parts: Parts::default(),
@@ -102,6 +106,7 @@ impl Difference {
             && self.workloads.is_empty()
             && self.findings.is_empty()
             && self.names.is_empty()
+            && self.old_records.is_empty()
             && self.peers.is_empty()
             && self.exports.is_empty())
     }
@@ -134,6 +139,7 @@ impl Slice {
                 difference.workloads.apply(&mut slice.workloads);
                 difference.findings.apply(&mut slice.findings);
                 difference.names.apply(&mut slice.names);
+                difference.old_records.apply(&mut slice.old_records);
                 difference.peers.apply(&mut slice.peers);
                 difference.exports.apply(&mut slice.exports);
                 (slice, difference.parts)

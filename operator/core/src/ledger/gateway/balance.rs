@@ -47,7 +47,9 @@ pub fn client_hash(address: IpAddr) -> usize {
 
 /// Rendezvous hashing: a client keeps its first choice while that exists, and a new choice takes only its own part of the clients.
 pub fn sort_for_client(choices: &mut [impl Display], client: usize) {
-    choices.sort_by_cached_key(|choice| <[u8; 32]>::from(Sha256::digest(format!("{client} {choice}"))));
+    choices.sort_by_cached_key(|choice| {
+        <[u8; 32]>::from(Sha256::digest(format!("{client} {choice}")))
+    });
 }
 
 #[cfg(test)]

@@ -92,7 +92,11 @@ impl Export {
 
 /// The ready pods behind `service` in one host. A report counts all objects together, so the other objects are taken to be ready.
 fn ready_pods(service: &LocalService, share: &Share, reported: Option<u32>) -> u32 {
-    let placed: u32 = service.backends.iter().map(|backend| share.of(backend)).sum();
+    let placed: u32 = service
+        .backends
+        .iter()
+        .map(|backend| share.of(backend))
+        .sum();
     let others = share.total().saturating_sub(placed);
     reported.map_or(placed, |ready| ready.saturating_sub(others))
 }

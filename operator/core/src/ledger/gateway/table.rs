@@ -101,7 +101,9 @@ impl View {
             callable.partition(|host| self.peers[*host].is_silent);
         service.balance.sort(&mut heard, turn);
         let hosts = heard.into_iter().chain(silent);
-        hosts.map(|host| (host, &self.peers[host].gateway)).collect()
+        hosts
+            .map(|host| (host, &self.peers[host].gateway))
+            .collect()
     }
 
     /// The peer whose gateway has one of `keys`.

@@ -117,6 +117,12 @@ impl Directory {
             .filter_map(|claims| claims.values().next())
     }
 
+    /// The entry that has each name, with its workload.
+    pub fn claims(&self) -> impl Iterator<Item = (&WorkloadKey, &Arc<Entry>)> {
+        let oldest = self.names.values().filter_map(BTreeMap::first_key_value);
+        oldest.map(|((_, workload), entry)| (workload, entry))
+    }
+
     /// Looks up `name`, which is in lower case and inside `zone`. Wildcards match as in RFC 4592.
     #[must_use]
     pub fn find(&self, name: &str, zone: &str) -> Listing<'_> {

@@ -245,7 +245,8 @@ mod tests {
 
     #[test]
     fn a_udp_port_keeps_no_tcp_port_out_from_level_4_on() {
-        let ports = json!([{"name": "quic", "port": 443, "protocol": "UDP"}, {"name": "tls", "port": 443}]);
+        let ports =
+            json!([{"name": "quic", "port": 443, "protocol": "UDP"}, {"name": "tls", "port": 443}]);
         let spec = cache(&json!({"spec": {"ports": ports}}), None);
         let exported = |level| -> Vec<String> {
             let services = spec.exported_services(level);
@@ -263,13 +264,19 @@ mod tests {
         for (spec, cause) in [
             (json!({"clusterIP": "None"}), "it has no cluster IP"),
             (json!({"ports": [udp]}), "it needs 1 to 16 TCP ports"),
-            (json!({"ports": mixed}), "gateways forward only its TCP ports"),
+            (
+                json!({"ports": mixed}),
+                "gateways forward only its TCP ports",
+            ),
         ] {
             assert_eq!(
                 cache(&json!({"spec": spec}), None).forwarding_warnings(),
-                [format!("Service cache does not reach across members: {cause}")]
+                [format!(
+                    "Service cache does not reach across members: {cause}"
+                )]
             );
-            let chosen = json!({"spec": spec, "metadata": {"annotations": {ENDPOINTS_ANNOTATION: "Local"}}});
+            let chosen =
+                json!({"spec": spec, "metadata": {"annotations": {ENDPOINTS_ANNOTATION: "Local"}}});
             assert_eq!(cache(&chosen, None).forwarding_warnings(), [""; 0]);
         }
         assert_eq!(cache(&json!({}), None).forwarding_warnings(), [""; 0]);
