@@ -8,13 +8,14 @@ use crate::{
     Paths,
     apply::{self, Delivery},
     gaps::Gaps,
-    identity::Position,
+    identity::{Content, Position},
     older::{self, Listed, Reason},
     orders, overwrite,
     problem::{self, Cause, contain},
     rewind,
+    scan::Scan,
     state::Received,
-    store::Store,
+    store::{Store, archive},
     transfer::transfer,
     upkeep,
 };
@@ -28,6 +29,8 @@ pub struct Follower {
     delivered: Option<Delivery>,
     /// Whether this process has searched the volumes for the writes of an application.
     has_inspected: bool,
+    /// Whether this process has tried to put the files of a former primary into the store.
+    has_seeded: bool,
 }
 
 impl Follower {
@@ -41,6 +44,7 @@ impl Follower {
             source: source.to_owned(),
             delivered: None,
             has_inspected: false,
+            has_seeded: false,
         })
     }
 
@@ -62,8 +66,39 @@ impl Follower {
         self.release_replaced_files()?;
         // The check of the primary's offer names the volume that this fails for.
         _ = apply::refill(&mut self.store, &self.paths.volumes);
+        if let Err(error) = contain(|| self.seed()) {
+            tracing::warn!(
+                error = problem::message(&error),
+                "cannot reuse the files of this former primary, so the first copy sends them"
+            );
+        }
         let delivery = contain(|| transfer(&self.store, &self.source, &self.paths, is_last))?;
         Ok(self.delivered.insert(delivery).copy)
+    }
+
+    /// A primary's files are in no store of its own. Once they are there, the first copy from its successor sends only the changed chunks.
+    /// Files that wait for their owner's decision, or that the owner gave up, take no room in the store.
+    fn seed(&mut self) -> Result<()> {
+        let (state, volumes) = (self.store.state(), &self.paths.volumes);
+        if self.has_seeded || !state.ahead {
+            return Ok(());
+        }
+        let is_wanted = match orders::unused_discard(&self.paths, state.discarded) {
+            Some(epoch) => orders::saves(&self.paths, epoch),
+            None => state
+                .identity
+                .is_some_and(|own| own.content != Content::Ahead),
+        };
+        if is_wanted {
+            self.has_seeded = true;
+            archive(
+                self.store.repository()?,
+                &Scan::new(volumes, None),
+                None,
+                volumes,
+            )?;
+        }
+        Ok(())
     }
 
     /// A `resync` gives up all data of this member, so it also frees a store that is full of saved files.

@@ -11,8 +11,8 @@ use std::{
 
 use rustic_core::FileType;
 
-use super::{Site, noise, pair};
-use crate::store::CHUNK_BYTES;
+use super::{Site, cause, noise, pair};
+use crate::{Cause, store::CHUNK_BYTES};
 use crate::{
     Received,
     gaps::Gaps,
@@ -174,4 +174,32 @@ fn an_empty_follower_adopts_the_dataset_only_with_a_complete_copy() {
     replica.follow(&other.serve()).transfer().unwrap();
     replica.follow(&source).copy_once().unwrap();
     assert_eq!(fs::read(replica.path("file")).unwrap(), b"first");
+}
+
+#[test]
+fn a_former_primary_is_not_sent_its_own_files() {
+    for is_handover in [true, false] {
+        let (former, source, successor) = pair();
+        former.write("large", noise(4 << 20));
+        if is_handover {
+            successor.copy_last(&source).unwrap();
+        } else {
+            successor.follow(&source).copy_once().unwrap();
+            former.order("discard", "9");
+            former.order("save", "9");
+        }
+        // No primary listens there, so the store gets no byte from outside.
+        let attempt = former.follow("127.0.0.1:1").copy_once();
+        assert_eq!(cause(attempt), Some(Cause::Unreachable));
+        let pack_bytes = || -> u32 { former.files(FileType::Pack).values().sum() };
+        let seeded = pack_bytes();
+
+        let promoted = successor.serve();
+        successor.write("file", "second");
+        let mut follower = former.follow(&promoted);
+        let copy = follower.transfer().unwrap();
+        assert!(pack_bytes() - seeded < 1 << 20, "{is_handover}");
+        follower.restore(copy).unwrap();
+        assert_eq!(former.listing(), successor.listing());
+    }
 }
