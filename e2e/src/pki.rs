@@ -46,7 +46,7 @@ pub(crate) struct CertifiedKeyFiles {
 
 impl Pki {
     /// Creates all keys and certificates in `directory`. The API server's is for the loopback and for `addresses`.
-    pub(crate) fn create(directory: &Path, addresses: &[Ipv4Addr]) -> Result<Self, PkiError> {
+    pub(crate) fn create(directory: &Path, addresses: &[IpAddr]) -> Result<Self, PkiError> {
         let pki = Self {
             directory: directory.to_owned(),
         };
@@ -136,12 +136,10 @@ fn authority() -> Result<CertifiedIssuer<'static, KeyPair>, PkiError> {
     CertifiedIssuer::self_signed(params, key).map_err(making("the authority"))
 }
 
-fn server_params(addresses: &[Ipv4Addr]) -> Result<CertificateParams, PkiError> {
+fn server_params(addresses: &[IpAddr]) -> Result<CertificateParams, PkiError> {
     let mut params = CertificateParams::new(["localhost".to_owned()]).map_err(making("server"))?;
-    for address in addresses.iter().chain([&Ipv4Addr::LOCALHOST]) {
-        params
-            .subject_alt_names
-            .push(SanType::IpAddress(IpAddr::V4(*address)));
+    for address in addresses.iter().chain([&Ipv4Addr::LOCALHOST.into()]) {
+        params.subject_alt_names.push(SanType::IpAddress(*address));
     }
     params
         .distinguished_name

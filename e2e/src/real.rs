@@ -11,6 +11,7 @@
 
 mod client;
 pub mod data;
+pub mod https;
 pub mod install;
 mod machine;
 mod namespace;
@@ -24,8 +25,8 @@ use flate2::read::GzDecoder;
 use futures::future::try_join_all;
 use tokio::process::Command;
 
-use self::machine::Software;
 pub use self::{client::HttpClient, machine::Machine, switch::Switch};
+use self::{machine::Software, switch::Family};
 use crate::{
     binaries::Binaries,
     fleet::turn_files,
@@ -81,6 +82,10 @@ pub struct RealFleet {
 impl RealFleet {
     /// Packages this checkout and boots the machines. Waits until no other fleet runs: these need all of two cores.
     pub async fn start(name: &str, machine_names: &[&str]) -> Result<Self> {
+        Self::start_with(name, machine_names, Family::Ipv4).await
+    }
+
+    async fn start_with(name: &str, machine_names: &[&str], family: Family) -> Result<Self> {
         let testbed = Testbed::ready().await?;
         let node_programs = Testbed::node_programs().await?;
         let binaries = Binaries::ready().await?;
@@ -102,12 +107,13 @@ impl RealFleet {
         tar::Archive::new(GzDecoder::new(fs::File::open(packages.plugin())?)).unpack(&tools)?;
         std::os::unix::fs::symlink(testbed.kubectl(), tools.join("kubectl"))?;
 
-        let switch = Switch::start(&testbed, work.path()).await?;
+        let switch = Switch::start(&testbed, work.path(), family).await?;
         let software = Software {
             testbed,
             node_programs,
             tools,
             images: packages.directory.clone(),
+            family,
         };
         let mut machines = Vec::new();
         for (number, machine) in (11..).zip(machine_names) {

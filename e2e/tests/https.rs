@@ -5,7 +5,8 @@ use std::{fs, net::IpAddr, os::unix::fs::PermissionsExt as _, process::Stdio};
 use anyhow::{Result, ensure};
 use hanse_crds::Lease;
 use hanse_e2e::{
-    Fleet, MemberPlan, SOON, await_condition, dns::NameServer, free_ports, workspace::WorkDir, yaml,
+    Fleet, MemberPlan, SOON, await_condition, dns::NameServer, free_ports, real::https::SOLVER,
+    workspace::WorkDir, yaml,
 };
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
@@ -16,13 +17,6 @@ const HOME: &str = "lubeck";
 const OTHERS: [&str; 2] = ["bergen", "riga"];
 const NAME: &str = "portal.apps.example.com";
 const PASSWORD: &str = "0123456789abcdef";
-
-/// Debian's lego has no solver for acme-dns, so it runs this script, which makes the request of cert-manager's solver.
-const SOLVER: &str = r#"#!/bin/sh
-[ "$1" = present ] || exit 0
-exec curl --silent --show-error --fail --noproxy '*' "$OPERATOR/acme-dns/update" --header "X-Api-User: $USERNAME" --header "X-Api-Key: $PASSWORD" \
-    --data "{\"subdomain\": \"$SUBDOMAIN\", \"txt\": \"$3\"}" 2>&1
-"#;
 
 /// A real ACME server that asks one name server.
 struct Authority {

@@ -135,6 +135,28 @@ async fn a_running_release_with_a_volume_is_federated_fails_over_and_returns() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root and containerd: `.ci/run data` runs it"]
+async fn a_volume_fails_over_between_clusters_with_ipv6_only() -> Result<()> {
+    let by_event = &Box::pin(data::managed::with_ipv6_only()).await?[data::FILES.name];
+    assert_eq!(by_event["drain"].lost_writes, 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root and containerd: `.ci/run data` runs it"]
+async fn a_volume_fails_over_between_clusters_that_assign_the_users() -> Result<()> {
+    let by_event = &Box::pin(data::managed::with_assigned_users()).await?[data::FILES.name];
+    assert_eq!(by_event["drain"].lost_writes, 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, unbound, Pebble and lego: `.ci/run outages` runs it"]
+async fn a_client_that_verifies_certificates_follows_a_name_through_a_power_loss() -> Result<()> {
+    Box::pin(real::https::run()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, sqlite3, Redis and git: `.ci/run data` runs it"]
 async fn each_paused_copy_of_sqlite_redis_and_git_opens() -> Result<()> {
     let figures = Box::pin(hanse_e2e::paused::run(10)).await?;

@@ -7,6 +7,7 @@ pub mod accidents;
 pub mod gray;
 mod latency;
 pub mod lossless;
+pub mod managed;
 pub mod rejoin;
 pub mod rollouts;
 mod setup;

@@ -43,7 +43,7 @@ pub(super) async fn await_gateways(fleet: &RealFleet, check_flags: &str) -> Resu
         await_condition("the gateway is published", SOON, async || {
             let checks = machine.shell(&check).await?;
             ensure!(
-                checks.contains(&format!("{}:7445", machine.address())),
+                checks.contains(&machine.socket(7445).to_string()),
                 "{checks}"
             );
             Ok(())
@@ -85,9 +85,9 @@ pub(super) async fn in_each_cluster(
     let founder = &fleet.machines[0];
     for (machine, owner) in fleet.machines.iter().zip(owners) {
         let variables = format!(
-            "NAME={} OWNER={owner} ADDRESS={}:7443",
+            "NAME={} OWNER={owner} ADDRESS={}",
             machine.name(),
-            machine.address()
+            machine.socket(7443)
         );
         let marker = if machine.name() == founder.name() {
             "federation.found=true"

@@ -2,7 +2,7 @@
 
 use std::{
     env, fs, io,
-    net::Ipv4Addr,
+    net::{IpAddr, SocketAddr},
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
@@ -14,7 +14,7 @@ use tokio::process::Command;
 use super::{
     POD_IMAGE,
     namespace::NetworkNamespace,
-    switch::{self, Switch},
+    switch::{Family, Switch},
 };
 use crate::{
     cluster::write_kubeconfig,
@@ -25,11 +25,9 @@ use crate::{
     workspace,
 };
 
-/// The address of the Service `kubernetes`.
-const API_SERVICE: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 1);
 const API_PORT: u16 = 6443;
 
-/// The programs and images that all machines share.
+/// The programs, the images and the IP family that all machines share.
 #[derive(Clone)]
 pub(super) struct Software {
     pub(super) testbed: Testbed,
@@ -38,6 +36,7 @@ pub(super) struct Software {
     pub(super) tools: PathBuf,
     /// A directory of OCI archives.
     pub(super) images: PathBuf,
+    pub(super) family: Family,
 }
 
 /// A machine. It loses power when this is dropped.
@@ -54,7 +53,7 @@ impl Machine {
         let directory = parent.join(name);
         let pki = Pki::create(
             &directory.join("pki"),
-            &[switch::address(port), API_SERVICE],
+            &[software.family.address(port), software.family.api_service()],
         )?;
         for user in ["admin", "controller-manager", "scheduler"] {
             write_kubeconfig(&directory, &pki, user, user, API_PORT)?;
@@ -77,8 +76,12 @@ impl Machine {
 
     /// Its address on the switch.
     #[must_use]
-    pub fn address(&self) -> Ipv4Addr {
-        switch::address(self.port)
+    pub fn address(&self) -> IpAddr {
+        self.software.family.address(self.port)
+    }
+
+    pub(super) fn socket(&self, port: u16) -> SocketAddr {
+        SocketAddr::new(self.address(), port)
     }
 
     /// The directory with its disk, its logs and its kubeconfigs.
@@ -154,7 +157,7 @@ impl Machine {
             .env("PATH", env::var("PATH")?)
             .env("HOME", &self.directory)
             .env("ADDRESS", self.address().to_string())
-            .env("GATEWAY", switch::address(1).to_string())
+            .env("GATEWAY", self.software.family.address(1).to_string())
             .env("CGROUP", self.cgroup())
             .env("TESTBED", self.software.testbed.binary())
             .env("NODE", self.software.node_programs.join("node"))

@@ -1,6 +1,6 @@
 //! The network between machines: a bridge in a namespace without an uplink.
 
-use std::{net::Ipv4Addr, path::Path};
+use std::{net::IpAddr, path::Path};
 
 use anyhow::Result;
 use tokio::process::Command;
@@ -8,9 +8,29 @@ use tokio::process::Command;
 use super::{client::HttpClient, namespace::NetworkNamespace};
 use crate::{testbed::Testbed, tool::output_of};
 
-/// The address at a port, in a range that is reserved for documentation. The switch itself is port 1.
-pub(super) fn address(port: u8) -> Ipv4Addr {
-    Ipv4Addr::new(192, 0, 2, port)
+/// The only IP family of the switch, the machines, their pods and their Services.
+#[derive(Clone, Copy)]
+pub(super) enum Family {
+    Ipv4,
+    Ipv6,
+}
+
+impl Family {
+    /// The address at a port, in a range that is reserved for documentation. The switch itself is port 1.
+    pub(super) fn address(self, port: u8) -> IpAddr {
+        match self {
+            Self::Ipv4 => [192, 0, 2, port].into(),
+            Self::Ipv6 => [0x2001, 0xdb8, 0, 0, 0, 0, 0, u16::from(port)].into(),
+        }
+    }
+
+    /// The address of the Service `kubernetes`, in the range of `boot.sh`.
+    pub(super) fn api_service(self) -> IpAddr {
+        match self {
+            Self::Ipv4 => [10, 96, 0, 1].into(),
+            Self::Ipv6 => [0xfd00, 0x96, 0, 0, 0, 0, 0, 1].into(),
+        }
+    }
 }
 
 /// The bridge.
@@ -19,7 +39,7 @@ pub struct Switch {
 }
 
 impl Switch {
-    pub(super) async fn start(testbed: &Testbed, directory: &Path) -> Result<Self> {
+    pub(super) async fn start(testbed: &Testbed, directory: &Path, family: Family) -> Result<Self> {
         let mut command = Command::new("unshare");
         command.args(["--net", "sleep", "infinity"]);
         let namespace = NetworkNamespace::start(
@@ -33,8 +53,15 @@ impl Switch {
         switch
             .ip("link add switch address 02:00:00:00:00:01 up type bridge")
             .await?;
+        let prefix = match family {
+            Family::Ipv4 => "24",
+            Family::Ipv6 => "64 nodad",
+        };
         switch
-            .ip(&format!("address add {}/24 dev switch", address(1)))
+            .ip(&format!(
+                "address add {}/{prefix} dev switch",
+                family.address(1)
+            ))
             .await?;
         Ok(switch)
     }

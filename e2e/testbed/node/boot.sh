@@ -6,9 +6,14 @@
 set -euo pipefail
 [ $$ = 1 ] || { echo "this script changes mounts and routes: it runs only as PID 1 of its own namespaces" >&2; exit 2; }
 
-PODS=10.244.0.0/24
 # CoreDNS has an address of its own, because the load balancer of hanse-dns takes port 53 of the machine's address.
-CLUSTER_DNS=10.245.0.10
+if [[ $ADDRESS == *:* ]]; then
+  PREFIX=64 PODS=fd00:244::/64 SERVICES=fd00:96::/112 CLUSTER_DNS=fd00:245::10 ANYWHERE=::/0
+  # Without the search for duplicates, an address works at once.
+  for link in all default; do echo 0 >/proc/sys/net/ipv6/conf/$link/accept_dad; done
+else
+  PREFIX=24 PODS=10.244.0.0/24 SERVICES=10.96.0.0/16 CLUSTER_DNS=10.245.0.10 ANYWHERE=0.0.0.0/0
+fi
 
 # Waits up to two minutes until a command succeeds.
 await() {
@@ -26,8 +31,8 @@ network() {
   echo "$NAME" >/proc/sys/kernel/hostname
   await ip link show eth0
   ip link set lo up
-  ip address add "$CLUSTER_DNS/32" dev lo scope host
-  ip address add "$ADDRESS/24" dev eth0
+  ip address add "$CLUSTER_DNS" dev lo scope host
+  ip address add "$ADDRESS/$PREFIX" dev eth0
   ip link set eth0 up
   # The gateway forwards nothing, but the addresses of Services need a route.
   ip route add default via "$GATEWAY"
@@ -63,7 +68,7 @@ api_server() {
   start "$TESTBED" kube-apiserver --etcd-servers=http://127.0.0.1:2379 --advertise-address="$ADDRESS" \
     --tls-cert-file=pki/server.crt --tls-private-key-file=pki/server.key --client-ca-file=pki/ca.crt \
     --service-account-issuer=https://kubernetes.default.svc.cluster.local --service-account-key-file=pki/service-accounts.pub \
-    --service-account-signing-key-file=pki/service-accounts.key --service-cluster-ip-range=10.96.0.0/16 \
+    --service-account-signing-key-file=pki/service-accounts.key --service-cluster-ip-range=$SERVICES \
     --authorization-mode=Node,RBAC --allow-privileged --kubelet-preferred-address-types=InternalIP \
     --kubelet-client-certificate=pki/admin.crt --kubelet-client-key=pki/admin.key
 }
@@ -79,7 +84,7 @@ runtime() {
   cat >cni/pods.conflist <<END
 {"cniVersion": "0.4.0", "name": "pods", "plugins": [{
   "type": "ptp", "ipMasq": true,
-  "ipam": {"type": "host-local", "subnet": "$PODS", "routes": [{"dst": "0.0.0.0/0"}]}
+  "ipam": {"type": "host-local", "subnet": "$PODS", "routes": [{"dst": "$ANYWHERE"}]}
 }]}
 END
   cat >containerd.toml <<END
@@ -108,7 +113,7 @@ kind: KubeletConfiguration
 authentication: {x509: {clientCAFile: $PWD/pki/ca.crt}}
 cgroupDriver: cgroupfs
 cgroupRoot: /$CGROUP
-clusterDNS: [$CLUSTER_DNS]
+clusterDNS: ["$CLUSTER_DNS"]
 clusterDomain: cluster.local
 enforceNodeAllocatable: []
 evictionHard: {memory.available: 10Mi}

@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use super::{HOME, MEMBERS, ORDERS, Store, namespace_in};
 use crate::{
-    real::{self, Machine, POD_IMAGE, RealFleet, install},
+    real::{self, Machine, POD_IMAGE, RealFleet, install, switch::Family},
     testbed::Testbed,
     workspace,
 };
@@ -21,6 +21,10 @@ const RIGHTS: &str = r#"--set-json 'rbac.extraKinds=[{"apiGroups": ["postgresql.
 
 /// Boots the machines with volumes for the copies, and with the operator of `CloudNativePG` if a store needs it.
 pub(super) async fn boot(name: &str, stores: &[Store]) -> Result<RealFleet> {
+    boot_with(name, stores, Family::Ipv4).await
+}
+
+pub(super) async fn boot_with(name: &str, stores: &[Store], family: Family) -> Result<RealFleet> {
     if let Some(obstacle) = real::obstacle() {
         bail!("not run: {obstacle}");
     }
@@ -35,7 +39,7 @@ pub(super) async fn boot(name: &str, stores: &[Store]) -> Result<RealFleet> {
             bail!("failed to build CloudNativePG");
         }
     }
-    let fleet = RealFleet::start(name, &MEMBERS).await?;
+    let fleet = RealFleet::start_with(name, &MEMBERS, family).await?;
     if has_database {
         try_join_all(fleet.machines.iter().map(|it| install_operator(it, &cnpg))).await?;
     }
@@ -55,6 +59,15 @@ pub(super) async fn start_with(
     manifest: impl Fn(Store) -> String,
 ) -> Result<RealFleet> {
     let fleet = boot("data", stores).await?;
+    install_with(fleet, stores, manifest).await
+}
+
+/// Installs Hanse with its grants on machines that have booted, and applies the workloads.
+pub(super) async fn install_with(
+    fleet: RealFleet,
+    stores: &[Store],
+    manifest: impl Fn(Store) -> String,
+) -> Result<RealFleet> {
     install::with_gateways_and(&fleet, RIGHTS).await?;
     let kinds = [
         json!({"kind": "PersistentVolumeClaim"}),
