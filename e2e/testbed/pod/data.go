@@ -19,6 +19,9 @@ import (
 const writeEvery = 50 * time.Millisecond
 const writeTimeout = 2 * time.Second
 
+// The server reads each file for a list, and a long story writes more than ten thousand files.
+const listTimeout = 30 * time.Second
+
 // GET /NAME creates a file, and answers with the server's start and the time in Unix milliseconds. GET / lists the files.
 func serveFiles(directory string) {
 	started := time.Now().UnixMilli()
@@ -46,8 +49,11 @@ func open(kind, address string) store {
 	if kind == "rows" {
 		return (&database{address: address}).request
 	}
-	client := &http.Client{Timeout: writeTimeout}
 	return func(id string) (string, error) {
+		client := &http.Client{Timeout: writeTimeout}
+		if id == "" {
+			client.Timeout = listTimeout
+		}
 		reply := answer(client, "http://"+address+"/"+id)
 		if body, isOK := strings.CutPrefix(reply, "200 "); isOK {
 			return body, nil
