@@ -42,8 +42,8 @@ pub async fn with_assigned_users() -> Result<Outcomes> {
         let get = "kubectl -n hanse-system get pods -o jsonpath={..runAsUser}";
         let users = machine.shell(get).await?;
         ensure!(
-            users == format!("{user} {user}"),
-            "the operator and the gateway run as {users}"
+            users == format!("{user} {user} {user}"),
+            "the two operators and the gateway run as {users}"
         );
     }
     lose_power(fleet).await
