@@ -56,7 +56,7 @@ pub(super) struct Exposure {
     /// How long its pods stay after it has left the answers. Zero if its successor waits for them.
     grace: Duration,
     leaving_since: Option<Instant>,
-    /// Since when no answer has its addresses.
+    /// The moment at which the addresses of this host left the last DNS record.
     unlisted_since: Option<Instant>,
     /// The addresses of load balancers that have a DNS name.
     resolved: BTreeMap<String, BTreeSet<IpAddr>>,
