@@ -54,5 +54,5 @@ pub use port::{PortError, free_ports};
 pub use process::{Process, ProcessError};
 pub use proxy::{Direction, Flow, Proxy};
 pub use release::Release;
-pub use testbed::{Testbed, TestbedError};
+pub use testbed::{Testbed, TestbedError, build_controller};
 pub use view::View;

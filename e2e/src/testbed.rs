@@ -165,6 +165,16 @@ impl Testbed {
     }
 }
 
+/// Builds a controller of another project, by its name in `e2e/testbed/controller.sh`. Returns the directory with the program
+/// `controller` and the file `crds.yaml`.
+pub async fn build_controller(name: &str) -> anyhow::Result<PathBuf> {
+    let directory = workspace::target_dir().join("testbed").join(name);
+    let mut build = Command::new(workspace::root().join("e2e/testbed/controller.sh"));
+    let status = build.arg(name).arg(&directory).status().await?;
+    anyhow::ensure!(status.success(), "failed to build {name}");
+    Ok(directory)
+}
+
 /// Returns the directory of the binaries.
 async fn ensure_built(programs: &Programs) -> Result<PathBuf, TestbedError> {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("testbed");

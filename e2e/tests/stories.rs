@@ -40,6 +40,8 @@ mod federate;
 mod federation;
 #[path = "fence.rs"]
 mod fence;
+#[path = "flux.rs"]
+mod flux;
 #[path = "founding.rs"]
 mod founding;
 #[path = "gitops.rs"]
