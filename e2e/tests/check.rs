@@ -9,6 +9,8 @@ use tokio::process::Command;
 
 const CLASS: &str = "{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: fast}, provisioner: disks.example}";
 const MAJORITY: &str = "Warning owner: 'amber' holds 2 of 3 votes";
+/// Only riga gets this warning, because the other owner has two clusters.
+const RESCUE: &str = "Warning rescue: this is its owner's only cluster";
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "`.ci/run rare` runs it"]
@@ -49,8 +51,11 @@ async fn each_fault_of_an_installation_is_named_with_a_remedy() -> Result<()> {
 
     // Nothing else shows a broken link between two followers before the leader is lost.
     let leader = fleet.leader().await?;
-    let followers: Vec<_> = fleet.members().filter(|member| *member != leader).collect();
-    let (from, to) = (followers[0], followers[1]);
+    let (from, to) = match leader.as_str() {
+        "lubeck" => ("bergen", "riga"),
+        "bergen" => ("lubeck", "riga"),
+        other => anyhow::bail!("the leadership has passed to {other}"),
+    };
     fleet.link(from, to)?.refuse();
     await_findings(
         &fleet,
@@ -72,6 +77,7 @@ async fn each_fault_of_an_installation_is_named_with_a_remedy() -> Result<()> {
             "Warning quorum",
             "Failed links",
             "Failed links",
+            RESCUE,
             MAJORITY,
         ],
     )
@@ -87,6 +93,7 @@ async fn each_fault_of_an_installation_is_named_with_a_remedy() -> Result<()> {
         &[],
         &[
             "Warning rights: the operator may not create configmaps, create secrets",
+            RESCUE,
             MAJORITY,
         ],
     )
