@@ -1,7 +1,7 @@
 //! Flux's kustomize-controller applies one repository in two clusters, with `wait: true`. The test plays the source-controller: it
 //! serves each commit as an archive, and decides when each cluster learns of it.
 
-use std::{fs::File, path::Path, time::Duration};
+use std::{collections::BTreeMap, fs::File, path::PathBuf, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use flate2::{Compression, write::GzEncoder};
@@ -45,14 +45,14 @@ const COMMITS: [(&str, &str); 5] = [
 /// The repository at a commit, as a `.tar.gz` file.
 fn archive(commit: usize) -> Result<Vec<u8>> {
     let (image, setting) = COMMITS.get(commit).context("no such commit")?;
-    let web = yaml::deployment("web", 1).replace(yaml::IMAGE, &format!("'{image}'"));
+    let web = yaml::deployment("web", 3).replace(yaml::IMAGE, &format!("'{image}'"));
     let settings = format!(
         "{{apiVersion: v1, kind: ConfigMap, metadata: {{name: web}}, data: {{value: {setting}}}}}"
     );
     let login =
         "{apiVersion: v1, kind: Secret, metadata: {name: web}, stringData: {password: unchanged}}";
     let manifests = [&web, &settings, login];
-    let mut file = yaml::workload("web", "shop", "{mode: Duplicated}", &manifests).replace(
+    let mut file = yaml::workload("web", "shop", "{mode: Divided}", &manifests).replace(
         "namespace: shop}",
         "namespace: shop, annotations: {hanse.dev/gitops: 'true'}}",
     );
@@ -90,23 +90,30 @@ struct Story {
     fleet: Fleet,
     /// The port of the server of archives.
     port: u16,
+    programs: PathBuf,
+    logs: WorkDir,
+    /// The Flux of each member. Dropping a process kills it.
+    controllers: BTreeMap<&'static str, Child>,
 }
 
 impl Story {
-    async fn start_flux(&self, member: &str, programs: &Path, logs: &Path) -> Result<Child> {
+    async fn start_flux(&mut self, member: &'static str) -> Result<()> {
+        let (programs, logs) = (&self.programs, self.logs.path());
         let crds = format!("--filename={}", programs.join("crds.yaml").display());
         let apply = ["apply", "--server-side", &crds];
         self.fleet.kubectl(member, &apply).await?;
         let wait = ["wait", "--for=condition=Established", &crds];
         self.fleet.kubectl(member, &wait).await?;
         self.fleet.apply_yaml(member, SYNC).await?;
-        Ok(Command::new(programs.join("controller"))
+        let controller = Command::new(programs.join("controller"))
             .args(["--metrics-addr=0", "--health-addr=0"])
             .env("KUBECONFIG", self.fleet.kubeconfig(member)?)
             .env("RUNTIME_NAMESPACE", "shop")
             .stderr(File::create(logs.join(format!("{member}.log")))?)
             .kill_on_drop(true)
-            .spawn()?)
+            .spawn()?;
+        self.controllers.insert(member, controller);
+        Ok(())
     }
 
     /// Tells the Flux of `member` about a commit.
@@ -136,7 +143,7 @@ impl Story {
             .await
     }
 
-    /// Waits until the Flux of `member` reports success for a commit. By then, each running member must have the commit's image.
+    /// Waits until the Flux of `member` reports success for a commit. By then, each host must have the commit's image.
     async fn await_success(&self, member: &str, commit: usize) -> Result<()> {
         let has_succeeded = async || {
             let applied = self.applied(member).await?;
@@ -151,13 +158,9 @@ impl Story {
     }
 
     async fn ensure_running(&self, commit: usize) -> Result<()> {
-        for member in self.fleet.running() {
-            let image = self
-                .fleet
-                .value(member, "deploy/web", "shop", IMAGE)
-                .await?;
-            ensure!(image == COMMITS[commit].0, "{member} runs {image}");
-        }
+        let images = self.fleet.values("deploy/web", "shop", IMAGE).await?;
+        let are_current = images.values().all(|image| image == COMMITS[commit].0);
+        ensure!(images.len() >= 2 && are_current, "{images:?}");
         Ok(())
     }
 
@@ -228,14 +231,16 @@ impl Story {
     }
 
     async fn the_second_takes_over_and_the_home_undoes_nothing(&mut self) -> Result<()> {
+        self.controllers.remove(HOME);
         self.fleet.kill(HOME).await?;
         self.fetch(SECOND, 4).await?;
         self.await_success(SECOND, 4).await?;
 
         self.fleet.restart(HOME).await?;
+        self.start_flux(HOME).await?;
         self.await_verdict(HOME, "Superseded").await?;
         let runs = async || self.ensure_running(4).await;
-        await_condition("the former home runs the new commit", SOON, runs).await?;
+        await_condition("the former home has dropped its old pods", SOON, runs).await?;
         hold_condition("the new commit stays", Duration::from_secs(8), runs).await?;
         self.fetch(HOME, 4).await?;
         self.await_success(HOME, 4).await
@@ -261,13 +266,18 @@ async fn flux_follows_a_commit_a_failed_rollout_a_revert_and_the_loss_of_the_hom
 
     let plans = [HOME, SECOND, HOST].map(|member| MemberPlan::new(member).owner("fjord"));
     let fleet = Fleet::federated("flux", plans).await?;
-    let mut story = Story { fleet, port };
+    let mut story = Story {
+        fleet,
+        port,
+        programs,
+        logs,
+        controllers: BTreeMap::new(),
+    };
     for member in [HOME, SECOND, HOST] {
         story.fleet.create_namespaces(member, &["shop"]).await?;
     }
-    let mut controllers = Vec::new();
     for member in [HOME, SECOND] {
-        controllers.push(story.start_flux(member, &programs, logs.path()).await?);
+        story.start_flux(member).await?;
         story.fetch(member, 0).await?;
         story.await_success(member, 0).await?;
     }
@@ -279,6 +289,6 @@ async fn flux_follows_a_commit_a_failed_rollout_a_revert_and_the_loss_of_the_hom
     story
         .the_second_takes_over_and_the_home_undoes_nothing()
         .await?;
-    drop(controllers);
+    story.controllers.clear();
     story.fleet.end().await
 }
