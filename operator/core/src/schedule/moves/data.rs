@@ -300,9 +300,13 @@ pub(crate) fn follower_rows(
         return (Vec::new(), missing > 0);
     };
     usable.retain(|name| copy_in(context, name).is_some_and(|it| it.is_current));
+    // An application may need a commit to become ready, and a commit may need a follower.
+    let answers = context.view.is_reported_ready(context.key, primary)
+        || report_of(context, primary).is_some_and(|own| own.commits_wait);
+    // Until a new primary answers, the other followers' reports are about its predecessor, which may have the only other whole copy.
     let kept = usable
         .get(..wanted)
-        .filter(|_| context.view.holds_lease(primary));
+        .filter(|_| answers && context.view.holds_lease(primary));
     let surplus = context
         .standbys()
         .filter(|name| !context.view.state.keeps_data_in(context.key, name))
@@ -317,9 +321,6 @@ pub(crate) fn follower_rows(
         .filter_map(|name| standby::row(context, name, false))
         .collect();
     // A first copy from a primary that does not answer yet would fail, and be retried slowly.
-    // An application may need a commit to become ready, and a commit may need a follower.
-    let answers = context.view.is_reported_ready(context.key, primary)
-        || report_of(context, primary).is_some_and(|own| own.commits_wait);
     let is_serving = answers && has_gateway(context, primary);
     if missing > 0 && is_serving {
         let is_new =

@@ -153,6 +153,24 @@ fn a_drain_waits_for_a_copy_then_for_the_last_writes() {
 }
 
 #[test]
+fn a_former_primary_keeps_its_copy_until_its_successor_answers() {
+    let mut federation = Federation::with_followers();
+    federation.schedule("acme-1", Scheduling::Drained);
+    federation.copy("acme-3", 4);
+    assert_eq!(federation.step(), "acme-1 - (acme-1 is drained)");
+    federation.in_ledger(State::suppose_removed);
+    assert_eq!(federation.step(), "");
+    federation.copy("acme-3", 0);
+    assert_eq!(federation.step(), "acme-3 1 (acme-1 is drained)");
+    federation.respecify(WEB, |spec| spec.failover.standby = 1);
+    federation.copy("acme-2", 4);
+    assert_eq!(federation.step(), "");
+
+    federation.come(&key(), "acme-3", PlacementPhase::Ready);
+    assert!(federation.step().starts_with("acme-1 "));
+}
+
+#[test]
 fn a_drill_hands_over_twice_and_its_member_follows_in_between() {
     let mut federation = Federation::with_followers();
     federation.drill("acme-1");

@@ -324,6 +324,7 @@ fn a_surplus_follower_stays_while_it_has_the_files_that_a_rejoin_replaces() {
     let mut spec = spec();
     spec.failover.standby = 1;
     federation.in_ledger(|state| state.suppose_put(name("acme-1"), &key(), &spec).unwrap());
+    federation.come(&key(), "acme-1", PlacementPhase::Ready);
     assert_eq!(federation.step(), "");
     federation.copy("acme-3", 1);
     let older =
