@@ -35,6 +35,7 @@ async fn a_divided_web_tier_follows_its_redis_and_other_tenants_are_refused() ->
     assert_eq!(host_of(&fleet, &MEMBERS, "redis").await?, HOME);
 
     a_pod_of_another_namespace_is_refused(&fleet).await?;
+    the_pods_of_a_stateful_set_are_reached_by_their_names(&fleet).await?;
     a_single_of_another_workload_is_reached_wherever_it_runs(&fleet).await?;
     rotations_restarts_and_a_drain_fail_no_request(&fleet).await?;
 
@@ -122,6 +123,40 @@ async fn a_single_of_another_workload_is_reached_wherever_it_runs(fleet: &RealFl
     })
     .await?;
     Ok(())
+}
+
+async fn the_pods_of_a_stateful_set_are_reached_by_their_names(fleet: &RealFleet) -> Result<()> {
+    let (home, mut client) = (fleet.machine(HOME)?, fleet.switch.client().await?);
+    let grant = r#"kubectl patch hostingpolicy guests --type=json -p '[{"op": "add", "path": "/spec/grants/0/kinds/-", "value": {"group": "apps", "kind": "StatefulSet"}}]'"#;
+    fleet.machine("riga")?.shell(grant).await?;
+    for host in ["riga", HOME] {
+        let workload = include_str!("shards.yaml").replace("riga", host);
+        home.apply(&workload).await?;
+        let wait = "kubectl wait pods -A -l app=shard --for=condition=Ready --timeout=1s";
+        let runs = async || fleet.machine(host)?.shell(wait).await;
+        await_condition(format!("the shards run in {host}"), SOON, runs).await?;
+        for pod in ["shard-0.shards", "shard-1.shards"] {
+            await_one_counter(fleet, &MEMBERS, pod).await?;
+        }
+        let before = count(&mut client, fleet.machine("bergen")?, "shard-0.shards").await?;
+        for _ in 0..10 {
+            count(&mut client, fleet.machine("bergen")?, "shard-1.shards").await?;
+        }
+        let after = count(&mut client, fleet.machine("bergen")?, "shard-0.shards").await?;
+        assert_eq!(after, before + 1, "both names lead to one pod");
+        count(&mut client, fleet.machine("bergen")?, "shards").await?;
+    }
+
+    home.shell("kubectl delete fwl shards -n shop").await?;
+    let are_gone = async || {
+        for machine in &fleet.machines {
+            let list = "kubectl get services,endpointslices -A -o name";
+            let left = machine.shell(list).await?;
+            ensure!(!left.contains("shard"), "{left}");
+        }
+        Ok(())
+    };
+    Ok(await_condition("the proxies are gone", SOON, are_gone).await?)
 }
 
 async fn a_service_that_no_workload_made_is_left_alone(host: &Machine) -> Result<()> {

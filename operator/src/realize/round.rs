@@ -128,7 +128,7 @@ impl Rounds<'_> {
         let mut warnings = Vec::from_iter(stale_addresses(&verified));
         let own = slice.members.get(&self.sources.cluster.member);
         if !placement.prepared && own.is_some_and(|member| member.gateway.is_some()) {
-            warnings.extend(verified.spec().forwarding_warnings());
+            warnings.extend(verified.spec().forwarding_warnings(slice.federation.level));
         }
         let (copy_target, chore) = (Target::of(&verified), Chore::of(&verified));
 

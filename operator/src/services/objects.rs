@@ -6,7 +6,7 @@ use std::{
 };
 
 use hanse_core::{
-    gateway::{MAX_BACKENDS, SharedService, Table},
+    gateway::{Addressing, MAX_BACKENDS, SharedService, Table},
     workload::{Departure, Manifest},
 };
 use hanse_crds::names;
@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 const MANAGED_BY_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
+const NO_CLUSTER_IP: &str = "None";
 const MANAGER: &str = "gateway.hanse.dev";
 
 /// The label selector of the `EndpointSlice`s that lead to the gateway.
@@ -51,11 +52,22 @@ pub(super) fn stand_in(name: &str, service: &SharedService) -> Value {
         names::WORKLOAD_LABEL: service.workload.id(),
         names::OWNER_LABEL: service.workload.owner,
     });
+    let mut spec = json!(service.shape);
+    match service.addressing {
+        Addressing::Headless => spec["clusterIP"] = json!(NO_CLUSTER_IP),
+        Addressing::Proxy { .. } => spec = json!({"ports": service.shape.ports}),
+        _ => {}
+    }
     json!({
         "apiVersion": "v1", "kind": "Service",
         "metadata": {"name": name, "labels": labels},
-        "spec": service.shape,
+        "spec": spec,
     })
+}
+
+/// `None` for a headless Service.
+pub(super) fn cluster_ip(service: &Service) -> Option<IpAddr> {
+    service.spec.as_ref()?.cluster_ip.as_ref()?.parse().ok()
 }
 
 /// The name of the `EndpointSlice` of a Service. Kubernetes generates no name with a dot.
@@ -69,24 +81,60 @@ pub(super) fn gateway_slice(
     table: &Table,
     gateways: &BTreeSet<IpAddr>,
 ) -> Option<Value> {
+    let forwards = table.forwards.get(name)?.iter();
+    let ports = forwards.map(|(port, forward)| (port, forward.listen));
+    let endpoints: Vec<_> = gateways.iter().map(|address| (*address, None)).collect();
+    endpoint_slice(name, table, ports, &endpoints)
+}
+
+/// The `EndpointSlice` that leads from a headless Service to its proxies. `proxy_ip` looks up a proxy's cluster IP by the proxy's name.
+pub(super) fn headless_slice(
+    name: &str,
+    table: &Table,
+    proxy_ip: impl Fn(&str) -> Option<IpAddr>,
+) -> Option<Value> {
+    let mut endpoints = Vec::new();
+    for (proxy, shared) in &table.view.services {
+        if let Addressing::Proxy { service, pod } = &shared.addressing
+            && service == name
+        {
+            endpoints.extend(proxy_ip(proxy).map(|address| (address, pod.as_deref())));
+        }
+    }
+    let ports = table.view.services.get(name)?.shape.ports.iter();
+    let ports = ports.map(|port| (&port.name, port.port));
+    endpoint_slice(name, table, ports, &endpoints)
+}
+
+/// `ports` has names and numbers, and `endpoints` has addresses and host names.
+fn endpoint_slice<'a>(
+    name: &str,
+    table: &Table,
+    ports: impl Iterator<Item = (&'a String, u16)>,
+    endpoints: &[(IpAddr, Option<&str>)],
+) -> Option<Value> {
     let labels = json!({
         SERVICE_NAME_LABEL: name,
         MANAGED_BY_LABEL: MANAGER,
         names::WORKLOAD_LABEL: table.view.services.get(name)?.workload.id(),
     });
-    let forwards = table.forwards.get(name)?.iter();
-    let ports: Vec<_> = forwards
-        .map(|(port, it)| json!({"name": port, "port": it.listen, "protocol": "TCP"}))
+    let ports: Vec<_> = ports
+        .map(|(port, number)| json!({"name": port, "port": number, "protocol": "TCP"}))
         .collect();
-    let endpoints: Vec<_> = gateways
-        .iter()
-        .map(|it| json!({"addresses": [it], "conditions": {"ready": true}}))
-        .collect();
+    let (first, _) = endpoints.first()?;
+    let mut entries = Vec::new();
+    for (address, hostname) in endpoints {
+        let mut entry = json!({"addresses": [address], "conditions": {"ready": true}});
+        if let Some(hostname) = hostname {
+            entry["hostname"] = json!(hostname);
+        }
+        entries.push(entry);
+    }
     Some(json!({
         "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
         "metadata": {"name": slice_name(name), "labels": labels},
-        "addressType": if gateways.first()?.is_ipv4() { "IPv4" } else { "IPv6" },
-        "ports": ports, "endpoints": endpoints,
+        "addressType": if first.is_ipv4() { "IPv4" } else { "IPv6" },
+        "ports": ports, "endpoints": entries,
     }))
 }
 
@@ -131,10 +179,11 @@ pub(super) fn has_terminating_pod(slice: &EndpointSlice) -> bool {
         .any(|conditions| conditions.serving == Some(true) && conditions.terminating == Some(true))
 }
 
-/// The ready endpoints of a port. Only the tenant's `pods` count, so that no `EndpointSlice` can aim the gateway at another address.
+/// The ready endpoints of a port, or only the endpoint `hostname`. Only the tenant's `pods` count, so that no `EndpointSlice` can aim the gateway at another address.
 pub(super) fn backends(
     slices: &[&EndpointSlice],
     port: &str,
+    hostname: Option<&str>,
     pods: &BTreeSet<IpAddr>,
 ) -> Vec<SocketAddr> {
     let mut backends = BTreeSet::new();
@@ -147,6 +196,7 @@ pub(super) fn backends(
         let addresses = slice
             .endpoints
             .iter()
+            .filter(|endpoint| hostname.is_none() || endpoint.hostname.as_deref() == hostname)
             .filter(|it| it.conditions.as_ref().and_then(|it| it.ready) != Some(false))
             .filter_map(|it| it.addresses.first()?.parse().ok())
             .filter(|it| pods.contains(it));
@@ -171,9 +221,10 @@ mod tests {
             .map(|it| it.parse().unwrap())
             .into();
         assert_eq!(
-            backends(&[&slice], "redis", &pods),
+            backends(&[&slice], "redis", None, &pods),
             ["10.0.0.1:6379".parse().unwrap()]
         );
-        assert_eq!(backends(&[&slice], "", &pods), []);
+        assert_eq!(backends(&[&slice], "", None, &pods), []);
+        assert_eq!(backends(&[&slice], "redis", Some("redis-1"), &pods), []);
     }
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::{StreamExt as _, stream};
 use hanse_core::{
-    gateway::{Gateway, Table, Tenant},
+    gateway::{Addressing, Gateway, Table, Tenant},
     id::{MemberName, WorkloadKey},
 };
 use tokio::time::{sleep, timeout};
@@ -55,7 +55,10 @@ pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, watches: &Watches) {
 async fn faults(identity: &Identity, table: Table) -> BTreeMap<WorkloadKey, String> {
     let mut answers: BTreeMap<&MemberName, Option<String>> = BTreeMap::new();
     let mut faults = BTreeMap::new();
-    for (name, service) in table.view.services.iter().filter(|(_, it)| !it.is_here) {
+    for (name, service) in &table.view.services {
+        if service.is_here || matches!(service.addressing, Addressing::Proxy { .. }) {
+            continue;
+        }
         let mut fault: Option<String> = None;
         for (host, gateway) in table.view.targets(name, 0) {
             if !answers.contains_key(host) {

@@ -9,7 +9,7 @@ use std::{
 };
 
 use hanse_core::{
-    gateway::{Forward, ListenPorts, Table, View},
+    gateway::{Addressing, Forward, ListenPorts, Table, View},
     grant::guest_namespace,
     workload::GATEWAY_LABEL,
 };
@@ -182,14 +182,9 @@ impl<'a> Rounds<'a> {
             .release(namespace, |port| used.contains(&port));
         // One Service that cannot be written holds up no other.
         let mut result = self.prune(namespace, Some(&table)).await;
-        let gateways = self.watches.gateway_addresses();
-        for (name, service) in &table.view.services {
-            // The gateway refuses clients from outside, so it must not join local pods that still serve.
-            let slice = objects::gateway_slice(name, &table, &gateways)
-                .filter(|_| table.needs_gateway(name) && !withheld.contains(name));
-            result = result.and(self.connect(namespace, name, service, slice).await);
-        }
+        result = result.and(self.connect_all(namespace, &table, &withheld).await);
         let services = table.view.services.values();
+        let services = services.filter(|service| service.addressing != Addressing::Headless);
         if services.map(|it| it.shape.ports.len()).sum::<usize>() > used.len() {
             let message = "the gateway has no port left for this owner".to_owned();
             result = Err(CallError::Refused { code: 403, message });
@@ -234,7 +229,12 @@ impl<'a> Rounds<'a> {
         let mut withheld = BTreeSet::new();
         for (name, service) in &view.services {
             let id = service.workload.id();
-            let slices = by_service.get(&(Some(name.as_str()), Some(id.as_str())));
+            let (source, pod) = match &service.addressing {
+                Addressing::Headless => continue,
+                Addressing::Proxy { service, pod } => (service, pod.as_deref()),
+                _ => (name, None),
+            };
+            let slices = by_service.get(&(Some(source.as_str()), Some(id.as_str())));
             // Pods that failed a gate are still better than no pods.
             let is_withdrawn = !service.hosts.is_empty()
                 && self.cluster.withdrawn.borrow().contains(&service.workload);
@@ -260,7 +260,7 @@ impl<'a> Rounds<'a> {
                     continue;
                 };
                 let slices = slices.map_or(&[][..], Vec::as_slice);
-                let mut backends = objects::backends(slices, &port.name, &callers);
+                let mut backends = objects::backends(slices, &port.name, pod, &callers);
                 if is_withdrawn && !backends.is_empty() {
                     withheld.insert(name.clone());
                     backends.clear();

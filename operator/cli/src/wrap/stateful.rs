@@ -165,9 +165,10 @@ impl Tiers {
             .stateful
             .iter()
             .filter(|located| located.text("/spec/clusterIP") == "None")
+            .filter(|located| located.object["spec"]["ports"][0].is_null())
         {
             input.notes.push(format!(
-                "{service}: is headless, so pods in other members cannot call it"
+                "{service}: is headless and lists no port, so pods in other members cannot call it"
             ));
         }
         Ok(tiers)

@@ -9,6 +9,7 @@
 
 mod balance;
 mod export;
+mod headless;
 mod ports;
 mod table;
 mod tenant;
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     balance::{Balance, client_hash, sort_for_client},
     export::Export,
+    headless::Addressing,
     ports::{LISTEN_PORTS, ListenPorts},
     table::{Forward, MAX_BACKENDS, SharedService, Table, View},
     tenant::Tenant,

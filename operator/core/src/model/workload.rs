@@ -41,6 +41,7 @@ mod forwarding;
 mod grace;
 mod groups;
 mod guest;
+mod headless;
 mod health;
 mod hooks;
 mod items;

@@ -1,8 +1,8 @@
 //! The objects in a tenant's namespace: stand-in Services, and the `EndpointSlice`s that lead to the gateway.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
-use hanse_core::gateway::{SharedService, Table};
+use hanse_core::gateway::{Addressing, SharedService, Table};
 use hanse_crds::names;
 use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
 use kube::{Resource as _, ResourceExt as _};
@@ -25,7 +25,10 @@ impl Rounds<'_> {
         namespace: &str,
         table: Option<&Table>,
     ) -> Result<(), CallError> {
-        let is_listed = |name: &str| table.is_some_and(|it| it.view.services.contains_key(name));
+        let is_listed = |name: &str| {
+            let service = table.and_then(|table| table.view.services.get(name));
+            service.is_some_and(SharedService::has_object)
+        };
         let mut cluster_ips = self
             .cluster_ips
             .lock()
@@ -33,8 +36,8 @@ impl Rounds<'_> {
             .unwrap_or_default();
         let services = self.watches.services.in_namespace(namespace);
         for service in &services {
-            let address = service.spec.as_ref().and_then(|it| it.cluster_ip.clone());
-            cluster_ips.extend(address.map(|it| (service.name_any(), it)));
+            let address = objects::cluster_ip(service);
+            cluster_ips.extend(address.map(|address| (service.name_any(), address.to_string())));
         }
         cluster_ips.retain(|name, _| is_listed(name));
         if !cluster_ips.is_empty() {
@@ -56,8 +59,39 @@ impl Rounds<'_> {
         Ok(())
     }
 
+    /// Connects each Service of `table`. The Services in `withheld` get no `EndpointSlice`.
+    pub(super) async fn connect_all(
+        &self,
+        namespace: &str,
+        table: &Table,
+        withheld: &BTreeSet<String>,
+    ) -> Result<(), CallError> {
+        let gateways = self.watches.gateway_addresses();
+        let proxy_ip = |proxy: &str| {
+            let key = (namespace.to_owned(), proxy.to_owned());
+            objects::cluster_ip(self.watches.services.get(&key)?.ok()?.as_ref())
+        };
+        let mut services: Vec<_> = table.view.services.iter().collect();
+        services.retain(|(_, service)| service.has_object());
+        // A headless Service needs the cluster IPs of its proxies.
+        services.sort_by_key(|(_, service)| service.addressing == Addressing::Headless);
+        let mut result = Ok(());
+        for (name, service) in services {
+            // The gateway refuses clients from outside, so it must not join local pods that still serve.
+            let slice = if !table.needs_gateway(name) || withheld.contains(name) {
+                None
+            } else if service.addressing == Addressing::Headless {
+                objects::headless_slice(name, table, proxy_ip)
+            } else {
+                objects::gateway_slice(name, table, &gateways)
+            };
+            result = result.and(self.connect(namespace, name, service, slice).await);
+        }
+        result
+    }
+
     /// Gives the Service `name` its `EndpointSlice`, or takes it away. A Service that is neither the workload's nor a stand-in gets none.
-    pub(super) async fn connect(
+    async fn connect(
         &self,
         namespace: &str,
         name: &str,
@@ -95,7 +129,10 @@ impl Rounds<'_> {
             .as_ref()
             .is_some_and(|it| label(it.as_ref(), names::WORKLOAD_LABEL) == Some(&id));
         let slice = self.uplink.slice().borrow().clone();
-        let Some(slice) = slice.filter(|it| !it.placements.contains_key(&service.workload)) else {
+        let is_proxy = matches!(service.addressing, Addressing::Proxy { .. });
+        let Some(slice) =
+            slice.filter(|slice| is_proxy || !slice.placements.contains_key(&service.workload))
+        else {
             return Ok(is_own);
         };
         let mut wanted = objects::stand_in(name, service);
@@ -111,6 +148,11 @@ impl Rounds<'_> {
         let is_left_behind = is_own && was_applied && moves_away && objects::can_stand_in(&live);
         if !(is_stand_in || is_left_behind) {
             return Ok(is_own);
+        }
+        // The cluster IP of a Service is immutable.
+        if objects::cluster_ip(&live).is_none() != (service.addressing == Addressing::Headless) {
+            self.delete::<Service>(&live).await?;
+            return Ok(false);
         }
         let has_selector =
             json!(live.spec.as_ref().map(|it| &it.selector)) == wanted["spec"]["selector"];
@@ -134,7 +176,7 @@ impl Rounds<'_> {
             .lock()
             .get_mut(namespace)
             .and_then(|it| it.remove(name));
-        if let Some(address) = last_ip {
+        if let Some(address) = last_ip.filter(|_| wanted["spec"]["clusterIP"].is_null()) {
             wanted["spec"]["clusterIP"] = json!(address);
         }
         self.apply(&self.watches.services, namespace, &wanted)

@@ -25,6 +25,9 @@ pub struct Export {
     /// The balance of each Service, unless it is the default.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub balances: BTreeMap<String, Balance>,
+    /// The headless Services among them, each with the names of its pods. The pods of a Deployment have no names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headless: BTreeMap<String, Vec<String>>,
 }
 
 impl Export {
@@ -42,6 +45,7 @@ impl Export {
     ) -> Option<Self> {
         let workload = state.workloads.get(key).filter(|it| !it.removed)?;
         let (mut services, mut balances) = (BTreeMap::new(), BTreeMap::new());
+        let mut headless = BTreeMap::new();
         for (manifest, service, shape) in workload.spec.exported_services(state.level) {
             let mut hosts = BTreeSet::new();
             let mut balance = Balance {
@@ -64,6 +68,15 @@ impl Export {
             if balance != Balance::default() {
                 balances.insert(service.name.clone(), balance);
             }
+            if manifest.is_headless() {
+                let shares: Vec<_> = state
+                    .placements
+                    .of(key)
+                    .map(|(_, row)| &row.share)
+                    .collect();
+                let pods = workload.spec.pod_names(manifest, &shares);
+                headless.insert(service.name.clone(), pods);
+            }
             services.insert(service.name, (shape, hosts));
         }
         if let Some((name, shape)) = workload.spec.source_service(key) {
@@ -76,6 +89,7 @@ impl Export {
             is_single: workload.spec.placement.mode == Mode::Single,
             services,
             balances,
+            headless,
         })
     }
 

@@ -7,9 +7,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Balance, Export, Gateway, Peers, Tenant};
+use super::{Addressing, Balance, Export, Gateway, Peers, Tenant, headless::proxy_name};
 use crate::{
     id::{MemberName, PublicKey, WorkloadKey},
+    json::Json,
     workload::{ServiceShape, is_default},
 };
 
@@ -36,6 +37,33 @@ pub struct SharedService {
     /// The order in which they are called.
     #[serde(default, skip_serializing_if = "is_default")]
     pub balance: Balance,
+    /// How clients reach it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub addressing: Addressing,
+}
+
+impl SharedService {
+    /// This Service as the headless Service `name`, followed by its proxies: one for each of `pods`, or else one for all pods.
+    fn with_proxies(mut self, name: &str, pods: &[String]) -> Vec<(String, Self)> {
+        self.addressing = Addressing::Headless;
+        let mut services = vec![(name.to_owned(), self.clone())];
+        self.shape.selector = Json::from(serde_json::Value::Null);
+        let unnamed = pods.is_empty().then_some(None);
+        for pod in pods.iter().map(Some).chain(unnamed) {
+            self.addressing = Addressing::Proxy {
+                service: name.to_owned(),
+                pod: pod.cloned(),
+            };
+            services.push((proxy_name(name, pod.map(String::as_str)), self.clone()));
+        }
+        services
+    }
+
+    /// Whether this member has a Service object for it. A member with the pods needs no proxy.
+    #[must_use]
+    pub fn has_object(&self) -> bool {
+        !(self.is_here && matches!(self.addressing, Addressing::Proxy { .. }))
+    }
 }
 
 /// The certified facts about one tenant, as seen from one member.
@@ -64,7 +92,7 @@ impl View {
         let mut services = BTreeMap::new();
         for (workload, export) in exports {
             for (name, (shape, hosts)) in &export.services {
-                if services.len() == MAX_SERVICES || services.contains_key(name) {
+                if services.contains_key(name) {
                     continue;
                 }
                 let service = SharedService {
@@ -74,8 +102,15 @@ impl View {
                     is_here: hosts.contains(member),
                     hosts: hosts.iter().filter(|it| *it != member).cloned().collect(),
                     balance: export.balances.get(name).cloned().unwrap_or_default(),
+                    addressing: Addressing::ClusterIp,
                 };
-                services.insert(name.clone(), service);
+                let entries = match export.headless.get(name) {
+                    Some(pods) => service.with_proxies(name, pods),
+                    None => vec![(name.clone(), service)],
+                };
+                if services.len() + entries.len() <= MAX_SERVICES {
+                    services.extend(entries);
+                }
             }
         }
         Self {
@@ -165,11 +200,15 @@ impl Table {
         forward.filter(|_| may_serve).map_or(&[], |it| &it.backends)
     }
 
-    /// Whether this member's pods have to reach `service` through the gateway.
+    /// Whether this member's pods have to reach `service` through the gateway. Pods find their peers by a headless Service, so it never leads
+    /// to another member while they start here.
     #[must_use]
     pub fn needs_gateway(&self, service: &str) -> bool {
         let mut forwards = self.forwards.get(service).into_iter().flatten();
-        let is_elsewhere = |it: &SharedService| !it.is_here || !it.hosts.is_empty();
+        let is_elsewhere = |shared: &SharedService| {
+            let may_fall_back = shared.addressing == Addressing::ClusterIp;
+            !shared.is_here || may_fall_back && !shared.hosts.is_empty()
+        };
         forwards.all(|(_, it)| it.backends.is_empty())
             && self.view.services.get(service).is_some_and(is_elsewhere)
     }

@@ -58,3 +58,37 @@ fn silent_hosts_are_called_last_and_hosts_without_an_address_never() {
     };
     assert_eq!([order(0), order(1)], ["bca", "cba"]);
 }
+
+#[test]
+fn a_headless_service_leads_to_proxies_only_in_members_without_its_pods() {
+    let shape = serde_json::json!({"selector": {"app": "db"}, "ports": [{"port": 5432}]});
+    let export: Export = serde_json::from_value(serde_json::json!({
+        "born": 1, "isSingle": false,
+        "services": {"db": [shape, ["a", "b"]], "pool": [shape, ["a", "b"]]},
+        "headless": {"db": ["db-0", "db-1"], "pool": []},
+    }))
+    .unwrap();
+    let key = "acme/shop/db".parse().unwrap();
+    let through_gateway = |member: &str| -> Vec<String> {
+        let exports = vec![(&key, &export)];
+        let view = View::new(
+            &member.parse().unwrap(),
+            Tenant::of(&key),
+            Peers::new(),
+            exports,
+        );
+        let table = Table {
+            view,
+            callers: [].into(),
+            forwards: [].into(),
+        };
+        let names = table.view.services.keys();
+        let needed = names.filter(|name| table.needs_gateway(name));
+        needed.map(|name| format!("{name:.10}")).collect()
+    };
+    assert_eq!(through_gateway("a"), [""; 0]);
+    assert_eq!(
+        through_gateway("c"),
+        ["db", "hanse-db-0", "hanse-db-1", "hanse-pool", "pool"]
+    );
+}

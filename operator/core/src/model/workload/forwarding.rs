@@ -43,7 +43,7 @@ impl WorkloadSpec {
     #[must_use]
     pub fn forwarded_services(&self) -> Vec<(LocalService, ServiceShape)> {
         self.services_with_tcp()
-            .filter(|(manifest, ..)| has_only_tcp(manifest))
+            .filter(|(manifest, ..)| is_plain(manifest))
             .map(|(_, service, shape)| (service, shape))
             .collect()
     }
@@ -54,22 +54,27 @@ impl WorkloadSpec {
         level: Level,
     ) -> impl Iterator<Item = (&Manifest, LocalService, ServiceShape)> {
         self.services_with_tcp()
-            .filter(move |(manifest, ..)| level >= Level::SAFE_DATA || has_only_tcp(manifest))
+            .filter(move |(manifest, ..)| level >= Level::SAFE_DATA || is_plain(manifest))
     }
 
     fn services_with_tcp(&self) -> impl Iterator<Item = (&Manifest, LocalService, ServiceShape)> {
         self.services_with_backends()
             .filter(|(manifest, _)| self.is_forwarded(manifest))
-            .filter_map(|(manifest, service)| Some((manifest, service, shape_of(manifest).ok()?)))
+            .filter_map(|(manifest, service)| {
+                Some((manifest, service, self.shape_of(manifest).ok()?))
+            })
     }
 
     /// A sentence about each Service that gateways cannot forward whole. An annotated Service has none: its author has chosen.
     #[must_use]
-    pub fn forwarding_warnings(&self) -> Vec<String> {
+    pub fn forwarding_warnings(&self, level: Level) -> Vec<String> {
         let mut warnings = Vec::new();
         for (manifest, service) in self.services_with_backends() {
-            let cause = match shape_of(manifest) {
+            let cause = match self.shape_of(manifest) {
                 _ if !self.is_forwarded(manifest) => continue,
+                Ok(_) if level < Level::SAFE_DATA && !is_plain(manifest) => {
+                    "it is headless or has a port that is not TCP, which needs level 4"
+                }
                 Ok(_) if has_only_tcp(manifest) => continue,
                 Ok(_) => "gateways forward only its TCP ports",
                 Err(cause) => cause,
@@ -101,29 +106,37 @@ impl WorkloadSpec {
     fn is_forwarded(&self, service: &Manifest) -> bool {
         service.annotation(ENDPOINTS_ANNOTATION).is_none() && self.is_local(service)
     }
+
+    /// The selector and the TCP ports of a Service, or the reason why gateways cannot forward it.
+    fn shape_of(&self, service: &Manifest) -> Result<ServiceShape, &'static str> {
+        let spec = &service.object()["spec"];
+        if spec["type"] == "ExternalName" {
+            return Err("it has no cluster IP");
+        }
+        if spec["internalTrafficPolicy"] == "Local" {
+            return Err("its internalTrafficPolicy is Local");
+        }
+        let ports = spec["ports"].as_array().unwrap_or_default();
+        let mut shape = ServiceShape {
+            selector: spec["selector"].clone(),
+            ports: ports.iter().filter_map(port_of).collect(),
+        };
+        if service.is_headless() {
+            shape.ports = self.ports_of_pods(service, shape.ports);
+        }
+        if !(1..=MAX_PORTS).contains(&shape.ports.len()) {
+            return Err("it needs 1 to 16 TCP ports");
+        }
+        if serde_json::to_vec(&shape).map_or(true, |bytes| bytes.len() > MAX_SHAPE_BYTES) {
+            return Err("its selector and ports exceed 2,048 bytes");
+        }
+        Ok(shape)
+    }
 }
 
-/// The selector and the TCP ports of a Service, or the reason why gateways cannot forward it.
-fn shape_of(service: &Manifest) -> Result<ServiceShape, &'static str> {
-    let spec = &service.object()["spec"];
-    if spec["clusterIP"] == "None" || spec["type"] == "ExternalName" {
-        return Err("it has no cluster IP");
-    }
-    if spec["internalTrafficPolicy"] == "Local" {
-        return Err("its internalTrafficPolicy is Local");
-    }
-    let ports = spec["ports"].as_array().unwrap_or_default();
-    let shape = ServiceShape {
-        selector: spec["selector"].clone(),
-        ports: ports.iter().filter_map(port_of).collect(),
-    };
-    if !(1..=MAX_PORTS).contains(&shape.ports.len()) {
-        return Err("it needs 1 to 16 TCP ports");
-    }
-    if serde_json::to_vec(&shape).map_or(true, |bytes| bytes.len() > MAX_SHAPE_BYTES) {
-        return Err("its selector and ports exceed 2,048 bytes");
-    }
-    Ok(shape)
+/// Whether gateways forward all of a Service below level 4.
+fn is_plain(service: &Manifest) -> bool {
+    !service.is_headless() && has_only_tcp(service)
 }
 
 fn has_only_tcp(service: &Manifest) -> bool {
@@ -262,7 +275,7 @@ mod tests {
         let udp = json!({"name": "udp", "port": 53, "protocol": "UDP"});
         let mixed = json!([udp, {"name": "tcp", "port": 53}]);
         for (spec, cause) in [
-            (json!({"clusterIP": "None"}), "it has no cluster IP"),
+            (json!({"type": "ExternalName"}), "it has no cluster IP"),
             (json!({"ports": [udp]}), "it needs 1 to 16 TCP ports"),
             (
                 json!({"ports": mixed}),
@@ -270,16 +283,25 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                cache(&json!({"spec": spec}), None).forwarding_warnings(),
+                cache(&json!({"spec": spec}), None).forwarding_warnings(Level::SAFE_DATA),
                 [format!(
                     "Service cache does not reach across members: {cause}"
                 )]
             );
             let chosen =
                 json!({"spec": spec, "metadata": {"annotations": {ENDPOINTS_ANNOTATION: "Local"}}});
-            assert_eq!(cache(&chosen, None).forwarding_warnings(), [""; 0]);
+            assert_eq!(
+                cache(&chosen, None).forwarding_warnings(Level::SAFE_DATA),
+                [""; 0]
+            );
         }
-        assert_eq!(cache(&json!({}), None).forwarding_warnings(), [""; 0]);
+        let headless = cache(&json!({"spec": {"clusterIP": "None"}}), None);
+        assert_eq!(headless.forwarding_warnings(Level::SAFE_DATA), [""; 0]);
+        assert!(headless.forwarding_warnings(Level::TRUST)[0].ends_with("needs level 4"));
+        assert_eq!(
+            cache(&json!({}), None).forwarding_warnings(Level::SAFE_DATA),
+            [""; 0]
+        );
     }
 
     #[test]
