@@ -33,7 +33,6 @@ async fn public_applications_run_unchanged_and_keep_their_data() -> Result<()> {
     });
     let fleet = Fleet::federated("applications", plans).await?;
     let steps = [
-        charts::a_large_chart_is_installed_upgraded_and_deleted(&fleet).boxed_local(),
         charts::hooks_run_in_order_and_say_why_they_wait(&fleet).boxed_local(),
         charts::a_web_tier_runs_beside_its_cache_without_a_load_balancer(&fleet).boxed_local(),
         charts::the_longest_name_works(&fleet).boxed_local(),
@@ -46,10 +45,14 @@ async fn public_applications_run_unchanged_and_keep_their_data() -> Result<()> {
         isolation::a_guest_gets_no_rights_of_its_host(&fleet).boxed_local(),
         secrets::a_copy_has_no_value_and_can_be_edited(&fleet).boxed_local(),
         neighbours::injected_values_stay(&fleet).boxed_local(),
-        neighbours::keda_is_divided_and_paused(&fleet).boxed_local(),
         neighbours::a_deleted_autoscaler_decides_nothing(&fleet).boxed_local(),
     ];
-    let mut results: Vec<_> = stream::iter(steps).buffer_unordered(7).collect().await;
+    // Under load a member may count as silent, and a workload that cannot surge then stays in the other member for good.
+    let mut results = vec![neighbours::keda_is_divided_and_paused(&fleet).await];
+    let concurrent = stream::iter(steps).buffer_unordered(7);
+    results.extend(concurrent.collect::<Vec<_>>().await);
+    // Its CRDs keep the API servers too busy for other steps.
+    results.push(charts::a_large_chart_is_installed_upgraded_and_deleted(&fleet).await);
     results.push(data::claims_outlive_the_lease(&fleet).await);
     results.push(edits::an_edit_is_seen_after_the_watches_went_silent(&fleet).await);
     let failures: Vec<_> = results
