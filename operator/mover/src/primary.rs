@@ -194,7 +194,7 @@ impl Copying<'_> {
             let snapshot = self.send(&scan, parent);
             let (scanned, snapshot) = (scan.finish()?, snapshot?);
             (parent, passes) = (Some(*snapshot.id), passes + 1);
-            if !scanned.gaps.is_busy || passes == MAX_PASSES {
+            if !(scanned.gaps.is_busy || scanned.has_lost_entry) || passes == MAX_PASSES {
                 return Ok(Made {
                     snapshot: *snapshot.id,
                     tree: snapshot.tree,

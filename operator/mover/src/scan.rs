@@ -54,6 +54,8 @@ struct Found {
     gaps: Gaps,
     files: BTreeSet<Inode>,
     newest: Option<Timestamp>,
+    /// Whether an entry was gone between the listing of its directory and its visit.
+    has_lost_entry: bool,
     /// Why a whole volume cannot be read.
     failure: Option<String>,
 }
@@ -65,6 +67,8 @@ pub(crate) struct Scanned {
     pub newest: SystemTime,
     /// Whether nothing was modified during the pass, so that each later write leaves a later mtime.
     pub was_quiet: bool,
+    /// Whether an entry vanished. Its successor may have come too late for the pass, as when checkpoints rotate.
+    pub has_lost_entry: bool,
 }
 
 impl Scan {
@@ -115,6 +119,7 @@ impl Scan {
             gaps: found.gaps,
             newest: newest.into(),
             was_quiet,
+            has_lost_entry: found.has_lost_entry,
         })
     }
 
@@ -126,8 +131,7 @@ impl Scan {
                 let path = self.volumes.join(path);
                 found.failure = Some(format!("cannot read {}: {error}", path.display()));
             }
-            // The entry has vanished.
-            Some(Errno::NOENT) => {}
+            Some(Errno::NOENT) => found.has_lost_entry = true,
             // The entry has changed its type.
             Some(Errno::LOOP | Errno::NXIO) => found.gaps.add_changing(path),
             _ if is_torn => found.gaps.add_changing(path),

@@ -148,3 +148,30 @@ fn every_file_of_a_copy_is_a_version_that_existed() {
     }
     assert!(complete > 0, "no copy was complete");
 }
+
+#[test]
+fn a_checkpoint_that_rotates_during_a_copy_is_replaced_by_its_successor() {
+    let (primary, replica) = (Site::new(), Site::new());
+    // These files sort before the checkpoints, so a scan reaches a checkpoint long after it has listed the directory.
+    for number in 0..300 {
+        primary.write(&format!("a-{number}"), "sample");
+    }
+    primary.write("checkpoint-0", "weights");
+    let source = primary.serve();
+    let mut follower = replica.follow(&source);
+    for step in 1..=20 {
+        thread::scope(|scope| {
+            let copying = scope.spawn(|| follower.copy_once());
+            // Each step rotates at another moment of the copy.
+            thread::sleep(std::time::Duration::from_millis(step * 2));
+            primary.write(&format!("checkpoint-{step}"), "weights");
+            fs::remove_file(primary.path(&format!("checkpoint-{}", step - 1))).unwrap();
+            copying.join().unwrap().unwrap();
+        });
+        let is_whole = |step| {
+            fs::read(replica.path(&format!("checkpoint-{step}")))
+                .is_ok_and(|content| content == b"weights")
+        };
+        assert!(is_whole(step - 1) || is_whole(step), "step {step}");
+    }
+}
