@@ -30,6 +30,8 @@ pub const ROUTED: &str = "Routed";
 pub const SURVIVABLE: &str = "Survivable";
 /// Workload with claims: a failover would keep their data.
 pub const PROTECTED: &str = "Protected";
+/// Job: it has succeeded. Other workloads lack this condition.
+pub const COMPLETE: &str = "Complete";
 /// Member: this object matches the member's description in the ledger.
 pub const SYNCED: &str = "Synced";
 /// Reason of [`SYNCED`] on a `Member`: the ledger rejected its `spec`.

@@ -90,6 +90,8 @@ impl HostingPolicySpec {
 #[x_kube(validation = Rule::new("!has(self.__namespace__) || (self.owner != '*' && size(self.namespaces) == 1 && !('*' in self.namespaces))")
     .message("`namespace` must not be set unless the grant names exactly one owner and one namespace, neither of them '*'")
     .field_path(".namespace"))]
+#[x_kube(validation = Rule::new("!has(self.queue) || !has(self.__namespace__)")
+    .message("`queue` must not be set with `namespace`: give that namespace a LocalQueue named 'default'"))]
 #[x_kube(validation = Rule::new("has(self.kinds) || has(self.preset)").message("a grant must have `kinds` or `preset`"))]
 #[serde(rename_all = "camelCase")]
 pub struct Grant {
@@ -139,6 +141,14 @@ pub struct Grant {
     /// way round. Hanse then adds Services and endpoint slices to the guest's namespace. Needs the chart value `gateway.enabled`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gateway: bool,
+    /// `ClusterQueue` of this cluster's Kueue that admits the guest's jobs. Hanse creates the `LocalQueue` `hanse-guest` in the guest's
+    /// namespace. Kueue can then lend idle resources to the guest, and take them back. Jobs without room may wait in that queue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 253),
+        regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$")
+    )]
+    pub queue: Option<String>,
     /// Information that the guest may read about its workloads here with `kubectl hanse`. `Logs` (default): logs, pods and Events.
     /// `Pods`: pods with their node names, and Events. `None`: nothing. Of several grants for one namespace, the lowest value applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -22,6 +22,7 @@ mod client;
 mod error;
 mod events;
 mod failures;
+pub(crate) mod kueue;
 pub(crate) mod local;
 mod restart;
 mod sources;

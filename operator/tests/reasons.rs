@@ -91,6 +91,7 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
         "Compliant",
         "Progressing",
         "Stalled",
+        "Complete",
     ];
     let values = ["True", "False", "Unknown"];
     let mut explained = words(&section, '`');

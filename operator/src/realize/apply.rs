@@ -16,7 +16,7 @@
 //! - [`confine`] and [`protected`] keep a workload from the objects of others. [`send`] makes the API server enforce that too.
 //! - [`companions`] waits for the other workloads of a chart. [`fences`] keeps the sidecars of running pods.
 //! - [`immutable`] recreates an object, [`contest`] backs off from another controller, and [`prune`] removes leftovers.
-//! - [`dry_run`] takes the same steps for a trial.
+//! - [`jobs`] leaves a job to Kueue. [`dry_run`] takes the same steps for a trial.
 
 mod admit;
 mod companions;
@@ -26,6 +26,7 @@ mod count;
 mod dry_run;
 mod fences;
 mod immutable;
+mod jobs;
 mod old_claims;
 mod protected;
 mod prune;
@@ -112,13 +113,14 @@ impl Host<'_> {
         let timer = self.metrics.time();
         let Built {
             mut verified,
-            objects,
-            absent,
+            mut objects,
+            mut absent,
             done,
             elsewhere,
         } = built;
         let inventory = verified.take_inventory();
         let mut round = Round::new(self, &verified, inventory);
+        round.leave_to_kueue(&mut objects, &mut absent);
         round.run(objects, &absent, &done, &elsewhere).await;
         let Round {
             record,
@@ -344,7 +346,8 @@ impl Round<'_> {
         if !built.shared && !self.inventory.objects.contains_key(&built.id) {
             self.admit_late(&mut built).await?;
         }
-        if built.shared || self.clear_schedule(&built).await? {
+        if built.shared || self.clear_schedule(&built).await? || self.holds_job_back(&built).await?
+        {
             return Ok(());
         }
         if let Some(applied) = self.record.objects.get(&built.id)

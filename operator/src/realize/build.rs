@@ -10,10 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use hanse_core::{
     health::{End, RUNS_ELSEWHERE},
     id::Digest,
+    isolation::GUEST_LIMITS,
     slice::AssignedPlacement,
     workload::{
-        Autoscaler, Manifest, OnImmutable, SERVER_ANNOTATIONS, SERVER_SET, ScaleTarget, Share,
-        Stage, Stop, rename_subjects,
+        Autoscaler, Manifest, OnImmutable, QUEUE_LABEL, SERVER_ANNOTATIONS, SERVER_SET,
+        ScaleTarget, Share, Stage, Stop, rename_subjects,
     },
 };
 use hanse_crds::names;
@@ -98,7 +99,10 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
         }
         // Every specification was checked before it was signed, so its annotations are readable.
         let stop = manifest.stop().ok().flatten();
-        if idle && stop == Some(Stop::Delete) {
+        // A job that has run here may have failed when it was interrupted, so a standby does not keep it.
+        let is_standby_job =
+            verified.placement().prepared && manifest.can_complete() && verified.spec().is_job();
+        if idle && stop == Some(Stop::Delete) || is_standby_job {
             absent.push(id);
             continue;
         }
@@ -170,7 +174,10 @@ fn built_object(
             &id.namespace,
         );
     }
-    defaults::add_limits(&mut object, &id.group_kind(), &verified.consent().limits);
+    defaults::add_limits(&mut object, &verified.consent().limits);
+    if verified.consent().limits.queue.is_some() && id.group_kind().is_any_job() {
+        put_into_guest_queue(&mut object);
+    }
     pause_keda(&mut object, verified, manifest);
     mark_restarts(&mut object, verified, manifest);
     set_part(&mut object, verified, manifest);
@@ -225,6 +232,14 @@ fn built_object(
         object,
         id,
     }
+}
+
+/// Replaces the labels of Kueue. A guest chooses neither its queue nor its priority among the host's jobs.
+fn put_into_guest_queue(job: &mut Value) {
+    let metadata = &mut job["metadata"];
+    let labels = entry(metadata, "labels");
+    labels.retain(|name, _| !name.starts_with("kueue.x-k8s.io/"));
+    labels.insert(QUEUE_LABEL.into(), json!(GUEST_LIMITS));
 }
 
 /// An object of the data driver. It follows the member's role, not its share or its lease.

@@ -126,6 +126,7 @@ impl Rounds<'_> {
         let tasks = tasks::of(&verified);
         let ordered = ordered_objects(&verified);
         let mut warnings = Vec::from_iter(stale_addresses(&verified));
+        warnings.extend(verified.spec().uncounted_devices());
         let own = slice.members.get(&self.sources.cluster.member);
         if !placement.prepared && own.is_some_and(|member| member.gateway.is_some()) {
             warnings.extend(verified.spec().forwarding_warnings(slice.federation.level));

@@ -55,7 +55,10 @@ impl Reporter<'_> {
         findings: &Findings,
         warnings: Vec<String>,
     ) -> bool {
-        let health = self.assess(key, placement);
+        let mut health = self.assess(key, placement);
+        if health.phase == PlacementPhase::Failed {
+            health = self.assess_with(key, placement, &self.slow_starters(key).await);
+        }
         let is_ready = health.phase == PlacementPhase::Ready && findings.is_empty();
         self.workloads.note_readiness(key, is_ready);
         let pods = if findings.has_refusals() {

@@ -8,7 +8,7 @@ use hanse_core::{
 };
 use hanse_crds::{
     Condition, ConditionStatus, Exclusion, PlacementState, PlacementStatus,
-    condition::{COMPLIANT, PLACED, PROGRESSING, READY, STALLED, SURVIVABLE},
+    condition::{COMPLETE, COMPLIANT, PLACED, PROGRESSING, READY, STALLED, SURVIVABLE},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -112,23 +112,36 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
     let at = at.collect::<Vec<_>>().join(", ");
     let is_ready = facts.is_ready();
     let (reason, message) = readiness(facts, failed.as_ref(), &at);
-    let unplaced = owned.diagnosis.unplaced.is_some() && !owned.diagnosis.is_between_hosts();
+    let is_queued = owned.diagnosis.is_queued();
+    let unplaced =
+        owned.diagnosis.unplaced.is_some() && !owned.diagnosis.is_between_hosts() && !is_queued;
     let progressing = !is_ready && failed.is_none() && !unplaced;
     let (settling, where_to) = match &failed {
         _ if is_ready => ("Settled", String::new()),
         Some((reason, message)) => (*reason, message.clone()),
         None if unplaced => ("NotPlaced", String::new()),
+        None if is_queued => ("Queued", String::new()),
         None => ("Moving", at.clone()),
     };
     let nowhere = placed.is_empty() || is_undecided(owned);
-    vec![
+    let mut findings = vec![
         Finding::new(READY, is_ready, reason, message),
         placement(facts, nowhere, &at),
         survivability(facts),
         compliance(&facts.strays),
         Finding::new(PROGRESSING, progressing, settling, where_to),
         stall(failed, unplaced && placed.is_empty()),
-    ]
+    ];
+    if has_succeeded(owned) {
+        let message = "the job has succeeded, and runs again only if its manifest changes";
+        findings.push(Finding::new(COMPLETE, true, "Succeeded", message));
+    }
+    findings
+}
+
+/// Whether the present version of a job has succeeded.
+pub(super) fn has_succeeded(owned: &OwnedWorkload) -> bool {
+    owned.diagnosis.complete && owned.diagnosis.generation == owned.generation
 }
 
 impl Facts<'_> {
@@ -280,7 +293,9 @@ fn placement(facts: &Facts<'_>, nowhere: bool, at: &str) -> Finding {
     match facts.owned.diagnosis.unplaced {
         Some(_) => {
             let why = why_unplaced(facts) + &why_together(facts.owned);
-            let reason = if nowhere {
+            let reason = if facts.owned.diagnosis.is_queued() {
+                "Queued"
+            } else if nowhere {
                 "NoEligibleMember"
             } else {
                 "NotAllPlaced"

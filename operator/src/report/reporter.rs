@@ -25,7 +25,7 @@ use super::{
     write::{AFTER_FAILURE, Growth, PACE, write},
 };
 use crate::{
-    cluster::{CallError, Cluster, Failures, Local, bounded, creating},
+    cluster::{CallError, Cluster, Failures, Local, bounded, creating, kueue},
     observe::{
         AllProblems, Terms,
         hosting_policy::{named_grants, warnings_of},
@@ -274,12 +274,21 @@ impl Reporter<'_> {
             let Ok(policy) = policy else { continue };
             let before = policy.status.clone().unwrap_or_default();
             let published = published(&self.terms.publication.borrow(), &policy, &all);
+            let mut warnings = warnings_of(&policy);
+            for (grant, name) in policy.spec.grants.iter().zip(policy.spec.grant_names()) {
+                if let Some(queue) = &grant.queue
+                    && let Err(error) =
+                        kueue::check_cluster_queue(&self.cluster.client, queue).await
+                {
+                    warnings.insert(0, format!("grant '{name}' refuses jobs: {error}"));
+                }
+            }
             let after = {
                 let (guests, none) = (self.guests.lock(), Uses::new());
                 let question = policy::Question {
                     generation: policy.metadata.generation,
                     published: &published,
-                    warnings: &warnings_of(&policy),
+                    warnings: &warnings,
                     uses: guests.under(&name).unwrap_or(&none),
                 };
                 policy::status(&before, &question, &self.cluster.clock.now())

@@ -13,7 +13,7 @@ use hanse_core::{
 use hanse_crds::{
     Exclusion, FederatedWorkloadStatus, Fencing, PlacementState, PlacementStatus, StandbyStatus,
     Survives,
-    condition::{PROTECTED, set_condition},
+    condition::{COMPLETE, PROTECTED, set_condition},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -125,6 +125,14 @@ pub(super) fn status(
         .is_some_and(|it| !it.spec.has_claims() && it.spec.data.is_none())
     {
         status.conditions.retain(|it| it.type_ != PROTECTED);
+    }
+    if question
+        .owned
+        .is_some_and(|owned| !conditions::has_succeeded(owned))
+    {
+        status
+            .conditions
+            .retain(|condition| condition.type_ != COMPLETE);
     }
     let is_said = |kind: &str| before.conditions.iter().any(|it| it.type_ == kind);
     for finding in findings {

@@ -185,6 +185,11 @@ spec:
                       maxItems: 64
                       type: array
                       x-kubernetes-list-type: set
+                    queue:
+                      description: '`ClusterQueue` of this cluster''s Kueue that admits the guest''s jobs. Hanse creates the `LocalQueue` `hanse-guest` in the guest''s namespace. Kueue can then lend idle resources to the guest, and take them back. Jobs without room may wait in that queue.'
+                      maxLength: 253
+                      pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                      type: string
                     quota:
                       additionalProperties:
                         maxLength: 32
@@ -208,6 +213,8 @@ spec:
                   - fieldPath: .namespace
                     message: '`namespace` must not be set unless the grant names exactly one owner and one namespace, neither of them ''*'''
                     rule: '!has(self.__namespace__) || (self.owner != ''*'' && size(self.namespaces) == 1 && !(''*'' in self.namespaces))'
+                  - message: '`queue` must not be set with `namespace`: give that namespace a LocalQueue named ''default'''
+                    rule: '!has(self.queue) || !has(self.__namespace__)'
                   - message: a grant must have `kinds` or `preset`
                     rule: has(self.kinds) || has(self.preset)
                 maxItems: 256

@@ -296,5 +296,6 @@ pub(super) fn check_completed(workload: &Value) -> Result<(), String> {
         .unwrap_or("default")
         .parse()
         .map_err(|error| format!("{error}"))?;
-    spec.check(&namespace).map_err(|error| error.to_string())
+    spec.check_draft(&namespace)
+        .map_err(|error| error.to_string())
 }

@@ -130,6 +130,10 @@ impl Level {
     /// A host name may lead to an `HTTPRoute`.
     pub(crate) const SHARED_GATEWAYS: Self = Self(4);
 
+    /// The second edition: custom kinds of jobs are known, jobs wait in a queue and may be preempted with their data, and grants name a
+    /// queue of Kueue.
+    pub(crate) const JOBS: Self = Self(4);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(4);
 

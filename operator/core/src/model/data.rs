@@ -20,7 +20,7 @@ mod snapshot;
 mod tests;
 mod volumes;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cronexpr::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,7 @@ pub(crate) use self::{decision::Choice, quorum::Duty};
 pub use crate::workload::TEMPLATE_CLAIM_ANNOTATION;
 use crate::{
     id::{Epoch, MemberName},
-    workload::{DataDriver, is_default},
+    workload::{DataDriver, ManifestId, is_default},
 };
 
 impl DataDriver {
@@ -81,6 +81,9 @@ pub struct Lineage {
     /// The synchronous set of `data.commit: Quorum`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<Box<Quorum>>,
+    /// When each completed job was recorded, in milliseconds since 1970. An older copy may lack its result.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub completed_ms: BTreeMap<ManifestId, u64>,
 }
 
 impl Default for Lineage {
@@ -98,6 +101,7 @@ impl Lineage {
             diverged: BTreeSet::new(),
             consents: Consents::default(),
             quorum: None,
+            completed_ms: BTreeMap::new(),
         }
     }
 

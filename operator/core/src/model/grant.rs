@@ -82,7 +82,9 @@ impl Grant {
     /// The first level at which these may be published.
     #[must_use]
     pub fn level_of(grants: &[Self]) -> Level {
-        if grants.iter().any(|grant| grant.limits.gateway) {
+        if grants.iter().any(|grant| grant.limits.queue.is_some()) {
+            Level::JOBS
+        } else if grants.iter().any(|grant| grant.limits.gateway) {
             Level::TRAFFIC
         } else if grants.iter().all(|grant| grant.limits.is_unpublished()) {
             Level::FIRST
@@ -99,6 +101,7 @@ impl Grant {
             told.limits.quota.clear();
         }
         told.limits.gateway &= level >= Level::TRAFFIC;
+        told.limits.queue.take_if(|_| level < Level::JOBS);
         told
     }
 }
@@ -116,11 +119,14 @@ pub struct GuestLimits {
     /// Whether this member's gateway carries their connections.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gateway: bool,
+    /// The `ClusterQueue` of Kueue that admits its jobs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<String>,
 }
 
 impl GuestLimits {
     fn is_unpublished(&self) -> bool {
-        self.quota.is_empty() && !self.gateway
+        self.quota.is_empty() && !self.gateway && self.queue.is_none()
     }
 }
 

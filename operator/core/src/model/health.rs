@@ -4,12 +4,12 @@
 //! The rules follow the kstatus library of sigs.k8s.io/cli-utils. They add the status fields that kstatus ignores: minimum ready time,
 //! partitions, `OnDelete`, and the message of a container that does not start.
 //!
-//! In `health/`: `kinds` (the built-in rules), `rules` (the author's rules), `pods` (the messages of pods), `stuck` (pods on an old
+//! In `health/`: `kinds` and `jobs` (the built-in rules), `startup` (slow pods), `rules` (the author's rules), `pods` (the messages of pods), `stuck` (pods on an old
 //! template), `fields` (reading a status).
 
 use serde_json::Value;
 
-use self::fields::{holds, number, text};
+use self::fields::{number, text};
 use crate::{
     id::{Epoch, Generation},
     report::{PlacementPhase, PlacementReport},
@@ -17,9 +17,11 @@ use crate::{
 };
 
 mod fields;
+mod jobs;
 mod kinds;
 mod pods;
 mod rules;
+mod startup;
 mod stuck;
 #[cfg(test)]
 mod tests;
@@ -27,6 +29,7 @@ mod tests;
 pub use kinds::is_starting_job;
 pub use pods::{labels_of_pods, pods_say, runs_any};
 pub use rules::Rules;
+pub use startup::{Startup, waive_progress_deadline};
 pub use stuck::{has_outdated_pods, stuck_in_database, stuck_in_set};
 
 /// The longest message of a report, in characters; the CRD states the same bound.
@@ -109,7 +112,9 @@ fn unsettled(object: &Value) -> Option<Health> {
 #[must_use]
 pub fn assess_awaited(object: &Value, rules: &Rules) -> Health {
     match rules.assess(object) {
-        Health::Ready if text(object, "/kind") == "Job" && end(object) != Some(End::Completed) => {
+        Health::Ready
+            if GroupKind::of(object).is_any_job() && end(object) != Some(End::Completed) =>
+        {
             Health::progressing("has not succeeded yet")
         }
         Health::Ready => kinds::remark(object).map_or(Health::Ready, Health::progressing),
@@ -129,7 +134,7 @@ pub enum End {
     },
 }
 
-/// How `object` has ended: a Job, or a Pod whose containers are not started again. `None` for all others, and for a Pod that was
+/// How `object` has ended: a job, or a Pod whose containers are not started again. `None` for all others, and for a Pod that was
 /// taken from its node.
 #[must_use]
 pub fn end(object: &Value) -> Option<End> {
@@ -137,9 +142,10 @@ pub fn end(object: &Value) -> Option<End> {
         Health::Failed { message } => Some(End::Failed { message }),
         Health::Ready | Health::Progressing { .. } | Health::Refused { .. } => None,
     };
+    let is_job = GroupKind::of(object).is_any_job();
     match (text(object, "/apiVersion"), text(object, "/kind")) {
-        ("batch/v1", "Job") if holds(object, "Complete") => Some(End::Completed),
-        ("batch/v1", "Job") => failed(),
+        _ if is_job && jobs::has_succeeded(object) => Some(End::Completed),
+        _ if is_job => failed(),
         ("v1", "Pod") => match text(object, "/status/phase") {
             "Succeeded" => Some(End::Completed),
             "Failed" if matches!(text(object, "/status/reason"), "" | "DeadlineExceeded") => {

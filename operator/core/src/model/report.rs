@@ -66,7 +66,28 @@ pub struct PlacementReport {
     pub rollout: Option<Box<RevisionReport>>,
 }
 
+/// Phrases in a report's message that the leader acts on. Operators of earlier releases can read such a report, unlike a new phase.
+pub(crate) const QUEUED: &str = "waits for its admission by Kueue";
+pub(crate) const STARTS_PODS: &str = "is starting its pods";
+pub(crate) const NO_NODE: &str = "has no node: ";
+
 impl PlacementReport {
+    /// Whether a job waits in the host's Kueue.
+    pub(crate) fn is_queued(&self) -> bool {
+        self.phase == PlacementPhase::Applied && self.message.contains(QUEUED)
+    }
+
+    /// Whether a job exists, and some of its pods are not ready yet.
+    pub(crate) fn awaits_job(&self) -> bool {
+        self.is_queued()
+            || self.phase == PlacementPhase::Applied && self.message.contains(STARTS_PODS)
+    }
+
+    /// Whether a pod is unschedulable.
+    pub(crate) fn lacks_node(&self) -> bool {
+        self.phase == PlacementPhase::Applied && self.message.contains(NO_NODE)
+    }
+
     /// Whether it is about the placement of this epoch and generation, and no earlier one.
     #[must_use]
     pub fn is_about(&self, epoch: Epoch, generation: Generation) -> bool {

@@ -45,6 +45,7 @@ mod headless;
 mod health;
 mod hooks;
 mod items;
+mod jobs;
 mod kinds;
 mod manifest;
 mod overrides;
@@ -68,6 +69,7 @@ mod source;
 mod spread;
 mod surge;
 mod task;
+mod templates;
 mod timetable;
 mod together;
 mod wave;
@@ -88,6 +90,7 @@ pub use groups::is_in_every_namespace;
 pub use guest::rename_subjects;
 pub use health::{HealthRule, MAX_HEALTH};
 pub use hooks::{RUN_ON_ANNOTATION, RunOn, STEP_ANNOTATION, Stage};
+pub use jobs::{QUEUE_LABEL, is_under_kueue};
 pub use kinds::Stop;
 pub(crate) use kinds::{Readiness, Runs};
 pub use manifest::{
@@ -118,6 +121,7 @@ pub use sealed::{MissingValue, REFERENCE_ANNOTATION, SEAL_ANNOTATION, Sealed, Va
 pub use services::{ENDPOINTS_ANNOTATION, LocalService};
 pub use share::{ScaleTarget, Share};
 pub use spread::{MAX_SPREAD, Spread};
+pub use templates::pod_pointers;
 pub(crate) use timetable::Slot;
 pub use timetable::{MAX_TIMES, ReplicasAt};
 pub use together::DIVIDE_ANNOTATION;
@@ -342,7 +346,7 @@ impl WorkloadSpec {
         namespace: &Namespace,
     ) -> Result<Self, SpecError> {
         let spec = Self::unchecked(manifests, placement)?;
-        spec.check(namespace)?;
+        spec.check_draft(namespace)?;
         Ok(spec)
     }
 

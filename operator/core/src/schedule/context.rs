@@ -59,7 +59,7 @@ impl<'a> WorkloadContext<'a> {
         let pods = if view.rooms.is_empty() {
             Pods::default()
         } else {
-            spec.pods()
+            workload.pods()
         };
         let counts = spec.counts_with(view.soft.observations.wanted(key));
         let ahead = workload.ahead(&counts);

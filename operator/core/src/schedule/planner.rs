@@ -1,7 +1,7 @@
 //! The planner's entry. It keeps indexes from one plan to the next, so that a plan costs only as much as the change before it.
 //!
 //! ```text
-//!  State, SoftState ─► changes: the workloads that are due ─► decision, for each by priority ─► rows, most urgent first
+//!  State, SoftState ─► changes: the workloads that are due ─► decision, for each by priority, then for the queue of jobs ─► rows, most urgent first
 //! ```
 //!
 //! Guarantee: the plan equals the plan of a new planner for the same inputs. No index holds a fact that the ledger and the
@@ -11,7 +11,7 @@ use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
 use imbl::OrdMap;
 
-use self::{changes::PreviousSoftState, groups::CandidateGroups};
+use self::{changes::PreviousSoftState, groups::CandidateGroups, queue::Jobs};
 use super::{
     eligible::{
         affinity::Dependents,
@@ -31,6 +31,7 @@ use crate::{
 mod changes;
 mod decision;
 mod groups;
+mod queue;
 
 /// A workload's place in the planning order: by owner, then by descending priority, then by name. Earlier workloads get the room.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -54,6 +55,7 @@ pub struct Planner {
     groups: CandidateGroups,
     dependents: Dependents,
     preemptible: Preemptible,
+    jobs: Jobs,
     /// Workloads with rows in the last plan, which the ledger may not have accepted.
     pending: BTreeSet<WorkloadKey>,
     /// Workloads whose surge exceeded the budget.
@@ -72,6 +74,7 @@ impl Planner {
     pub fn plan(&mut self, state: &State, soft: SoftState<'_>) -> Vec<PlacementChange> {
         let mut due = self.sync(state, &soft);
         due.append(&mut self.pending);
+        let is_queue_due = self.jobs.sync(&due, state, &soft);
         let mut budget = self.surges.budget();
         let any_silent = !soft.silent.is_empty();
         let mut only_for_budget = BTreeSet::new();
@@ -86,11 +89,12 @@ impl Planner {
         let mut changes = Vec::new();
         let mut has_used_room = false;
         while let Some(turn) = queue.pop_first() {
-            if budget.is_spent(any_silent) && only_for_budget.contains(&turn.key) {
+            let is_over_budget = budget.is_spent(any_silent) && only_for_budget.contains(&turn.key);
+            if is_over_budget || self.jobs.is_waiting(&turn.key) {
                 continue;
             }
             let rows = self
-                .plan_workload(&turn.key, &soft, &mut budget)
+                .plan_workload(&turn.key, &soft, &mut budget, None)
                 .unwrap_or_default();
             // Preempted workloads have a lower priority, so their turn is still to come.
             let preempted = rows.iter().filter(|row| row.workload != turn.key);
@@ -102,6 +106,9 @@ impl Planner {
                 let waiting = self.waiting_for_room.iter().map(|key| self.turn(key));
                 queue.extend(waiting.filter(|later| *later > turn));
             }
+        }
+        if is_queue_due || has_used_room {
+            changes.extend(self.plan_queue(&soft, &mut budget));
         }
         self.order.end_plan(&self.state);
         self.pending.append(&mut self.preempted);

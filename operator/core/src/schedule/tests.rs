@@ -39,6 +39,7 @@ mod fleets;
 mod gateways;
 mod headroom;
 mod increments;
+mod jobs;
 mod parts;
 mod preemption;
 mod preference;

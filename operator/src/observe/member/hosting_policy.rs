@@ -227,6 +227,7 @@ fn grant_of(written: &WrittenGrant) -> Result<Grant, ParseIdError> {
         quota,
         egress,
         gateway,
+        queue,
         ..
     } = written;
     let named = || {
@@ -259,6 +260,7 @@ fn grant_of(written: &WrittenGrant) -> Result<Grant, ParseIdError> {
         limits: GuestLimits {
             quota: quota.clone(),
             gateway: *gateway,
+            queue: queue.clone(),
             egress: match egress {
                 hanse_crds::Egress::Public => Egress::Public,
                 hanse_crds::Egress::Any => Egress::Any,
@@ -312,6 +314,7 @@ mod tests {
                 quota: [("pods".to_owned(), "50".to_owned())].into(),
                 egress: Egress::Any,
                 gateway: false,
+                queue: None,
             },
         }
     }

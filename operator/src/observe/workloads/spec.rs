@@ -48,7 +48,7 @@ pub(super) fn copied_spec(
         checked.preemptible = spec.preemptible;
     }
     checked.source = convert::read("source", &spec.source)?.pop();
-    checked.check(namespace)?;
+    checked.check_draft(namespace)?;
     let overrides: Vec<Override> = convert::read("overrides", &spec.overrides)?;
     check_overrides(&checked.manifests, &overrides)?;
     let spec = WorkloadSpec {

@@ -91,8 +91,7 @@ impl Round<'_> {
         let is_missing = |built: &BuiltObject| {
             !is_applied
                 && !self.host.live.is_of(&built.id, self.key())
-                && (built.id.group_kind().pod_pointer().is_some()
-                    || built.id.group_kind().is_pruned_at_once())
+                && (built.id.group_kind().has_pods() || built.id.group_kind().is_pruned_at_once())
         };
         if leftovers.is_empty() || objects.iter().any(is_missing) {
             return;
@@ -105,7 +104,7 @@ impl Round<'_> {
         let mut due = BTreeSet::new();
         for id in leftovers {
             // Old pods would answer in the place of the revision under test. A rollback needs all other objects as they were.
-            let unstable = unstable.filter(|_| id.group_kind().pod_pointer().is_none());
+            let unstable = unstable.filter(|_| !id.group_kind().has_pods());
             match self.why_needed(&id, unready.as_deref().or(unstable)).await {
                 Some(until) => self
                     .findings
@@ -127,8 +126,7 @@ impl Round<'_> {
         let rules = self.host.workloads.rules(self.key());
         let mut running = objects.iter().filter(|built| {
             built.task.is_none()
-                && (built.id.group_kind().pod_pointer().is_some()
-                    || built.id.group_kind().is_custom())
+                && (built.id.group_kind().has_pods() || built.id.group_kind().is_custom())
         });
         let unready = running.find(|built| {
             self.host
@@ -142,8 +140,7 @@ impl Round<'_> {
     /// The event that a leftover waits for; `None` if it can go.
     async fn why_needed(&self, id: &ObjectId, unready: Option<&str>) -> Option<String> {
         let live = self.host.live.get(id);
-        let runs = self.inventory.objects.get(id)?.stop.is_some()
-            || id.group_kind().pod_pointer().is_some();
+        let runs = self.inventory.objects.get(id)?.stop.is_some() || id.group_kind().has_pods();
         let used: BTreeSet<_> = self
             .verified
             .spec()

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use hanse_core::{capacity::thousandths, grant::GuestLimits, workload::GroupKind};
-use serde_json::{Value, json};
+use hanse_core::{capacity::thousandths, grant::GuestLimits, workload::pod_pointers};
+use serde_json::{Map, Value, json};
 
 /// The resources for which a quota refuses containers that name no amount, each with its default request and its default limit.
 const DEFAULTS: [(&str, &str, &str); 2] = [("cpu", "100m", "250m"), ("memory", "200Mi", "256Mi")];
@@ -27,19 +27,18 @@ pub(crate) fn container_defaults(quota: &BTreeMap<String, String>) -> Option<Val
 }
 
 /// Under a quota of limits, gives a container that requests more than the default limit its request as its limit. It would be invalid otherwise.
-pub(super) fn add_limits(
-    object: &mut Value,
-    kind: &GroupKind,
-    GuestLimits { quota, .. }: &GuestLimits,
-) {
-    let Some(pod) = kind
-        .pod_pointer()
-        .filter(|_| !quota.is_empty())
-        .and_then(|pointer| object.pointer_mut(pointer))
-        .and_then(Value::as_object_mut)
-    else {
+pub(super) fn add_limits(object: &mut Value, GuestLimits { quota, .. }: &GuestLimits) {
+    if quota.is_empty() {
         return;
-    };
+    }
+    for pointer in pod_pointers(object) {
+        if let Some(pod) = object.pointer_mut(&pointer).and_then(Value::as_object_mut) {
+            add_limits_to_pod(pod, quota);
+        }
+    }
+}
+
+fn add_limits_to_pod(pod: &mut Map<String, Value>, quota: &BTreeMap<String, String>) {
     let lists = pod
         .iter_mut()
         .filter(|(field, _)| ["containers", "initContainers"].contains(&field.as_str()));

@@ -36,6 +36,8 @@ struct Poll {
     address: Option<IpAddr>,
     /// The handover whose last copy is missing.
     handover: Option<Epoch>,
+    /// Whether the result of a job is missing.
+    lacks_result: bool,
 }
 
 /// The client for requests to the pods that copy data.
@@ -104,6 +106,7 @@ impl Copies<'_> {
                     target: watched.target.clone(),
                     address: watched.trusted_address(),
                     handover: watched.awaited_handover(),
+                    lacks_result: watched.take_new_result(),
                 });
             }
         });
@@ -143,6 +146,8 @@ impl Copies<'_> {
         if let Some((path, epoch)) = probe.copy_now.zip(poll.handover) {
             let url = format!("http://{pod}{path}?handover={}", epoch.0);
             self.request(http.post(url)).await;
+        } else if let Some(path) = probe.copy_now.filter(|_| poll.lacks_result) {
+            self.request(http.post(format!("http://{pod}{path}"))).await;
         }
         let metrics = self
             .request(http.get(format!("http://{pod}/metrics")))

@@ -73,9 +73,7 @@ impl Guests<'_> {
         };
         let is_retained = retention(&object, Departure::Moved).is_some();
         let stop = entry.stop.filter(|how| *how != Stop::Nothing);
-        let is_active = kind.pod_pointer().is_some()
-            || takes_traffic(&kind)
-            || (stop.is_some() && !is_retained);
+        let is_active = kind.has_pods() || takes_traffic(&kind) || (stop.is_some() && !is_retained);
         let goes = match scope {
             Scope::All => is_active || !is_retained,
             Scope::Retained(departure) => is_active && retention(&object, departure).is_some(),

@@ -203,6 +203,7 @@ mod tests {
                 quota,
                 egress,
                 gateway: false,
+                queue: None,
             },
             Some("hanse-system"),
             &[],

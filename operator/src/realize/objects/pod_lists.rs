@@ -7,10 +7,13 @@ use std::{
 };
 
 use hanse_core::{
-    health::pods_say,
+    health::{Startup, pods_say},
     workload::{ManifestId, references},
 };
-use k8s_openapi::api::core::v1::{Event, Pod};
+use k8s_openapi::{
+    api::core::v1::{Event, Pod},
+    jiff::Timestamp,
+};
 use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject, ListParams},
@@ -46,6 +49,7 @@ struct Cached {
 pub(crate) struct PodList {
     count: u32,
     troubled: Vec<TroubledPod>,
+    unready: Vec<UnreadyPod>,
     /// One pod for each object that pods refer to.
     users: BTreeMap<ManifestId, String>,
     /// The message of the last warning about each object, by UID.
@@ -56,6 +60,18 @@ struct TroubledPod {
     /// Each as `key=value`.
     labels: BTreeSet<String>,
     words: String,
+}
+
+struct UnreadyPod {
+    /// Each as `key=value`.
+    labels: BTreeSet<String>,
+    /// The end of the time that its startup probes allow, if it is only slow.
+    starts_until: Option<Timestamp>,
+}
+
+/// Whether `labels` has all labels of a selector of the form `a=b,c=d`.
+fn is_selected(labels: &BTreeSet<String>, selector: &str) -> bool {
+    selector.split(',').all(|label| labels.contains(label))
 }
 
 impl PodLists {
@@ -133,6 +149,26 @@ impl PodList {
     ) {
         let name = metadata.name.unwrap_or_default();
         self.count += 1;
+        let labels = || {
+            let labels = metadata.labels.iter().flatten();
+            labels
+                .map(|(key, value)| format!("{key}={value}"))
+                .collect()
+        };
+        let startup = Startup::of(&data);
+        if startup != Startup::Ready && metadata.deletion_timestamp.is_none() {
+            let starts_until = match startup {
+                Startup::Within(budget, since) => since
+                    .parse::<Timestamp>()
+                    .and_then(|since| since.checked_add(budget))
+                    .ok(),
+                _ => None,
+            };
+            self.unready.push(UnreadyPod {
+                labels: labels(),
+                starts_until,
+            });
+        }
         for used in references(&data["spec"].take().into()) {
             self.users.entry(used).or_insert_with(|| name.clone());
         }
@@ -144,13 +180,10 @@ impl PodList {
         if let Some(words) =
             pods_say(&[data]).or_else(|| Some(format!("pod '{name}' does not start: {}", warning?)))
         {
-            let labels = metadata
-                .labels
-                .iter()
-                .flatten()
-                .map(|(key, value)| format!("{key}={value}"))
-                .collect();
-            self.troubled.push(TroubledPod { labels, words });
+            self.troubled.push(TroubledPod {
+                labels: labels(),
+                words,
+            });
         }
     }
 
@@ -159,10 +192,20 @@ impl PodList {
         let pod = self
             .troubled
             .iter()
-            .find(|pod| labels.split(',').all(|label| pod.labels.contains(label)));
+            .find(|pod| is_selected(&pod.labels, labels));
         pod.map(|pod| &pod.words)
             .or_else(|| self.warnings.get(uid))
             .cloned()
+    }
+
+    /// Whether some pods with these labels are unready, and all of them are within the time of their startup probes.
+    pub(crate) fn are_starting(&self, labels: &str, now: Timestamp) -> bool {
+        let mut pods = self
+            .unready
+            .iter()
+            .filter(|pod| is_selected(&pod.labels, labels))
+            .peekable();
+        pods.peek().is_some() && pods.all(|pod| pod.starts_until > Some(now))
     }
 
     /// A pod that refers to this object.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use hanse_core::{
     health::labels_of_pods,
+    id::ObjectName,
     inspection::{EventRow, Ownership, PodRow, Response},
     workload::GroupKind,
 };
@@ -13,7 +14,7 @@ use kube::{
 };
 use serde_json::Value;
 
-use crate::cluster::{CallError, bounded};
+use crate::cluster::{CallError, bounded, optional};
 
 /// The objects in one page of a list. The time limit of a request bounds the pages.
 const PAGE: u32 = 500;
@@ -31,6 +32,27 @@ const OF_OPERATORS: [(&str, &str); 3] = [
     ("apps", "StatefulSet"),
     ("apps", "DaemonSet"),
 ];
+
+/// The kind and the name of the custom object between a job and its pods.
+fn custom_child(job: &Value) -> Option<(ApiResource, &str)> {
+    let of = GroupKind::of(job);
+    let (kind, name) = match (of.group.as_str(), of.kind.as_str()) {
+        ("ray.io", "RayJob") => (
+            GroupVersionKind::gvk("ray.io", "v1", "RayCluster"),
+            "/status/rayClusterName",
+        ),
+        ("trainer.kubeflow.org", "TrainJob") => (
+            GroupVersionKind::gvk("jobset.x-k8s.io", "v1alpha2", "JobSet"),
+            "/metadata/name",
+        ),
+        _ => return None,
+    };
+    let name = job
+        .pointer(name)?
+        .as_str()
+        .filter(|name| name.parse::<ObjectName>().is_ok())?;
+    Some((ApiResource::from_gvk(&kind), name))
+}
 
 /// A workload's objects in its namespace.
 #[derive(Default)]
@@ -77,10 +99,17 @@ impl Scope {
                 page = next_page(params, found.metadata.continue_);
             }
         }
+        for (resource, name) in objects.iter().filter_map(custom_child) {
+            let api: Api<DynamicObject> =
+                Api::namespaced_with(client.clone(), &scope.namespace, &resource);
+            if let Some(child) = optional(api.get_metadata(name)).await? {
+                scope.note(&child.metadata);
+            }
+        }
         // A selector only saves work. It exists if a single object runs pods.
         let selectors: BTreeSet<_> = objects
             .iter()
-            .filter(|object| GroupKind::of(object).pod_pointer().is_some())
+            .filter(|object| GroupKind::of(object).has_pods())
             .map(labels_of_pods)
             .collect();
         let selector = selectors

@@ -40,6 +40,8 @@ pub(crate) struct Target {
     pub(crate) selector: String,
     max_loss: Duration,
     quorum: Option<Box<QuorumOrders>>,
+    /// The number of the workload's jobs that have completed.
+    completed: usize,
 }
 
 pub(crate) struct Watched {
@@ -50,6 +52,8 @@ pub(crate) struct Watched {
     due: Instant,
     /// A pod gets one request at a time.
     pub(crate) is_asked: bool,
+    /// The number of completed jobs at the last poll.
+    polled_results: usize,
     /// Whether the placement's objects are ready.
     is_ready: bool,
     failures: u32,
@@ -94,6 +98,7 @@ impl Target {
             selector: labels.join(","),
             max_loss: spec.data.as_ref()?.max_loss(),
             quorum: placement.orders.quorum.clone(),
+            completed: placement.completed.len(),
         })
     }
 
@@ -111,6 +116,12 @@ impl Target {
 }
 
 impl Watched {
+    /// Whether a follower is to copy at once, because a job has completed since the last call.
+    pub(crate) fn take_new_result(&mut self) -> bool {
+        let before = std::mem::replace(&mut self.polled_results, self.target.completed);
+        before < self.target.completed && matches!(self.target.role, Role::Follower { .. })
+    }
+
     fn new(target: Target) -> Self {
         let now = Instant::now();
         Self {
@@ -119,6 +130,7 @@ impl Watched {
             address: None,
             due: now,
             is_asked: false,
+            polled_results: 0,
             is_ready: true,
             failures: 0,
             refuses_writes: false,

@@ -1,6 +1,6 @@
 //! The objects that this process applied for a placement, so that an unchanged object needs no call.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
     data::{Orders, Role},
@@ -24,6 +24,8 @@ pub(crate) struct Record {
     rollout: Option<Box<Assignment>>,
     restarts: Option<Box<Restarts>>,
     pub(crate) objects: BTreeMap<ObjectId, Digest>,
+    /// The jobs that Kueue starts and stops.
+    pub(crate) under_kueue: BTreeSet<ObjectId>,
     /// Whether the namespace and the inventory are as this decision needs them.
     pub(crate) prepared: bool,
     /// Objects that are no longer part of the workload and stay, each with the reason.
@@ -44,6 +46,7 @@ impl Record {
             rollout: placement.rollout.clone(),
             restarts: placement.restarts.clone(),
             objects: BTreeMap::new(),
+            under_kueue: BTreeSet::new(),
             prepared: false,
             left: Vec::new(),
             awaits_since: None,

@@ -10,7 +10,7 @@ use hanse_core::{
 };
 
 use super::Reporter;
-use crate::realize::objects::inventory::Inventory;
+use crate::realize::objects::{id::ObjectId, inventory::Inventory};
 
 impl Reporter<'_> {
     /// The report about the objects of a placement.
@@ -19,11 +19,24 @@ impl Reporter<'_> {
         key: &WorkloadKey,
         placement: &AssignedPlacement,
     ) -> PlacementReport {
+        self.assess_with(key, placement, &BTreeSet::new())
+    }
+
+    /// The same, where the progress deadlines of the `slow` Deployments do not count.
+    pub(super) fn assess_with(
+        &self,
+        key: &WorkloadKey,
+        placement: &AssignedPlacement,
+        slow: &BTreeSet<ObjectId>,
+    ) -> PlacementReport {
         let ids = self.inventories.marked(key).into_iter();
         let mut live: Vec<_> = ids
             .filter(|(id, _)| !placement.completed.contains_key(&id.manifest()))
             .map(|(id, scale)| {
-                let live = self.live.get(&id);
+                let mut live = self.live.get(&id);
+                if let Some(deployment) = live.as_mut().filter(|_| slow.contains(&id)) {
+                    health::waive_progress_deadline(deployment);
+                }
                 let manager = live
                     .as_ref()
                     .and_then(|object| self.autoscalers.manager_of(&id, object, &scale))
@@ -81,7 +94,7 @@ impl Reporter<'_> {
             .into_iter()
             .flat_map(Inventory::observed);
         let mut running = observed
-            .filter(|(id, _)| id.group_kind().pod_pointer().is_some())
+            .filter(|(id, _)| id.group_kind().has_pods())
             .peekable();
         running.peek().is_some() && running.all(|(id, _)| self.live.get(id).is_none())
     }

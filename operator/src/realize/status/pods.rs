@@ -1,15 +1,16 @@
 //! Why the pods of a workload do not start. A controller only says how many are ready.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use hanse_core::{
-    health::{Health, is_starting_job, labels_of_pods},
+    health::{Health, is_starting_job, labels_of_pods, waive_progress_deadline},
     id::WorkloadKey,
 };
 use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{Reporter, findings::ASK_AFTER};
+use crate::realize::objects::id::ObjectId;
 
 /// The most objects of a workload whose pods are asked in one round.
 const OBJECTS: usize = 3;
@@ -48,6 +49,22 @@ impl Reporter<'_> {
             trouble,
             is_due_again: true,
         }
+    }
+
+    /// The Deployments that have exceeded their progress deadline only because their pods start slowly.
+    pub(super) async fn slow_starters(&self, key: &WorkloadKey) -> BTreeSet<ObjectId> {
+        let mut slow = BTreeSet::new();
+        for (id, _) in self.inventories.marked(key) {
+            if let Some(mut live) = self.live.get(&id)
+                && waive_progress_deadline(&mut live)
+                && let Some(labels) = labels_of_pods(&live)
+                && let Some(pods) = self.pods.of(&self.cluster.client, &id.namespace).await
+                && pods.are_starting(&labels, self.cluster.clock.now().0)
+            {
+                slow.insert(id);
+            }
+        }
+        slow
     }
 
     /// The extra wait before pods are checked again, which bounds these rounds to 25 a second.

@@ -4,7 +4,7 @@ use super::{AssignedPlacement, PlacementPhase, PlacementReport};
 use crate::{command::Command, workload::Demands};
 
 impl AssignedPlacement {
-    /// The pods that the host reports as not created, because of a quota or a policy, grouped by their requests. They will need room, so
+    /// The pods that the host reports as not created, because of a quota, a policy or a queue, grouped by their requests. They will need room, so
     /// they count like pending pods. Uses the specification without verifying it.
     #[must_use]
     pub fn absent_pods(&self, report: &PlacementReport) -> Demands {
@@ -12,14 +12,18 @@ impl AssignedPlacement {
             report.phase,
             PlacementPhase::Refused | PlacementPhase::Failed
         );
-        if !is_stuck || report.epoch != self.epoch {
+        if !(is_stuck || report.is_queued()) || report.epoch != self.epoch {
             return Demands::new();
         }
         let Ok(Command::PutWorkload { spec, .. }) = self.proof.read() else {
             return Demands::new();
         };
         let mut ready = report.ready;
-        let pods = spec.pods().added(None, &self.share).into_iter();
+        let has_ended = |id: &_| self.completed.contains_key(id) || self.failed.contains_key(id);
+        let pods = spec
+            .pods_without(has_ended)
+            .added(None, &self.share)
+            .into_iter();
         let absent = pods.map(|(pod, count)| {
             let there = count.min(ready);
             ready -= there;

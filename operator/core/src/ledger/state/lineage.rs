@@ -156,6 +156,7 @@ impl State {
         next.quorum = self.quorum_under(index, key, &row.member, &row.reason);
         if let Some(last) = lineage.clone() {
             next.diverged = last.diverged;
+            next.completed_ms = last.completed_ms;
             // A lost source may have writes that it never acknowledged.
             if last.quorum.is_some_and(|quorum| quorum.is_sealed) {
                 next.diverged.insert(last.source.clone());
@@ -180,6 +181,15 @@ impl State {
             self.follow_rewind(key, &mut next);
         }
         if let Some(workload) = self.workloads.get_mut(key) {
+            // A job whose result is not in the promoted copy resumes from that copy.
+            if let Reason::DataLost { after_ms, .. } = row.reason {
+                for (id, _) in next
+                    .completed_ms
+                    .extract_if(.., |_, time_ms| after_ms < Some(*time_ms))
+                {
+                    workload.completed.remove(&id);
+                }
+            }
             workload.lineage = Some(next);
         }
     }

@@ -14,7 +14,8 @@ use crate::{
     reason::Reason,
     shared,
     workload::{
-        ManifestId, Mode, Rebalance, RunOn, ScaleTarget, Sealed, Share, Weight, WorkloadSpec,
+        Manifest, ManifestId, Mode, Pods, Rebalance, RunOn, ScaleTarget, Sealed, Share, Weight,
+        WorkloadSpec,
     },
 };
 
@@ -164,17 +165,34 @@ impl State {
     }
 
     /// Records that these objects have completed. Objects that left the manifests are ignored.
-    pub(super) fn complete(
+    pub(crate) fn complete(
         &mut self,
         member: &MemberName,
         key: &WorkloadKey,
         objects: BTreeMap<ManifestId, Digest>,
     ) -> Result<(), Rejection> {
+        let time_ms = self.time_ms;
         let Some(workload) = self.workloads.get_mut(key) else {
             return Ok(());
         };
+        let is_job = workload.spec.is_job();
+        // The result of a job counts only in the volumes that the followers copy.
+        if is_job
+            && workload
+                .lineage
+                .as_ref()
+                .is_some_and(|lineage| lineage.source != *member)
+        {
+            return Ok(());
+        }
         for (id, manifest) in objects {
             if is_manifest(workload.newest(), &id, &manifest) {
+                if let Some(lineage) = workload.lineage.as_mut().filter(|_| is_job) {
+                    lineage
+                        .completed_ms
+                        .retain(|id, _| workload.completed.contains_key(id));
+                    lineage.completed_ms.entry(id.clone()).or_insert(time_ms);
+                }
                 // It was noted as failed when its member was lost, and went on running there.
                 workload.failed.remove(&id);
                 let completion = workload.completed.entry(id).or_insert(Completion {
@@ -188,13 +206,16 @@ impl State {
     }
 
     /// Records that these objects have failed permanently. Objects that left the manifests are ignored.
-    pub(super) fn fail(
+    pub(crate) fn fail(
         &mut self,
         member: &MemberName,
         key: &WorkloadKey,
         objects: BTreeMap<ManifestId, Failure>,
     ) -> Result<(), Rejection> {
-        if let Some(workload) = self.workloads.get_mut(key) {
+        let is_placed = self.placements.get(key, member).is_some();
+        // In a former host, a job fails because it was interrupted.
+        let workload = self.workloads.get_mut(key);
+        if let Some(workload) = workload.filter(|workload| is_placed || !workload.spec.is_job()) {
             for (id, failure) in objects {
                 if is_manifest(workload.newest(), &id, &failure.manifest) {
                     workload.note_failure(member, id, &failure);
@@ -313,7 +334,7 @@ fn completions_after_edit(
     for hook in spec
         .manifests
         .iter()
-        .filter(|it| spec.has_edition() && it.can_complete())
+        .filter(|it| spec.has_edition() && it.can_complete() && spec.knows_kind_of(it))
     {
         let id = hook.id();
         let is_skipped = match (hook.run_on(), existing) {
@@ -359,6 +380,31 @@ impl Workload {
 
     fn has_ended(&self, task: &ManifestId) -> bool {
         self.completed.contains_key(task) || self.failed.contains_key(task)
+    }
+
+    /// Whether it is a job that runs or has yet to run.
+    pub(crate) fn is_open_job(&self) -> bool {
+        let is_open =
+            |manifest: &Manifest| manifest.can_complete() && !self.has_ended(&manifest.id());
+        self.spec.is_job()
+            && !self.removed
+            && !self.spec.suspend
+            && self.spec.manifests.iter().any(is_open)
+    }
+
+    /// Whether it is a job that has succeeded. In mode `Duplicated`, each new host would run it again.
+    pub(crate) fn is_complete_job(&self) -> bool {
+        let is_done = |manifest: &Manifest| {
+            !manifest.can_complete() || self.completed.contains_key(&manifest.id())
+        };
+        self.spec.is_job()
+            && self.spec.placement.mode != Mode::Duplicated
+            && self.spec.manifests.iter().all(is_done)
+    }
+
+    /// The requests of its pods. A job that has ended needs no room.
+    pub(crate) fn pods(&self) -> Pods {
+        self.spec.pods_without(|id| self.has_ended(id))
     }
 
     /// The part of `counts` that runs or has yet to run.

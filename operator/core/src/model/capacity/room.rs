@@ -88,6 +88,21 @@ impl Room {
         self
     }
 
+    /// The room once other pods have ended; `None` if no node has the kinds of resources that one of `pods` asks for.
+    pub(crate) fn after_waiting<'a>(
+        &self,
+        mut pods: impl Iterator<Item = &'a PodDemand>,
+    ) -> Option<Self> {
+        let suits = |shape: &Shape, pod: &PodDemand| {
+            shape.tolerates(pod) && pod.resources.iter().all(|(name, _)| shape.free.has(name))
+        };
+        let has_nodes = pods.all(|pod| self.shapes.iter().any(|shape| suits(shape, pod)));
+        has_nodes.then(|| Self {
+            elastic: true,
+            ..self.clone()
+        })
+    }
+
     /// How many more of these pods fit.
     #[must_use]
     pub fn holds(&self, pod: &PodDemand) -> u32 {

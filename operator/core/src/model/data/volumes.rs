@@ -159,20 +159,36 @@ fn endpoint(_: &WorkloadSpec, key: &WorkloadKey) -> (String, Value) {
     (object_name(key), json!({DATA_LABEL: key.id()}))
 }
 
-/// The JSON pointer to the specification of its pods, if these mount a claim.
-fn pod_with_claims(manifest: &Manifest) -> Option<&'static str> {
-    let mounts = references(manifest.object())
-        .iter()
-        .any(|it| it.group_kind.is_volume());
-    let has_templates = !manifest.object()["spec"]["volumeClaimTemplates"].is_null();
-    let pointer = manifest.group_kind().pod_pointer();
-    pointer.filter(|_| mounts || has_templates)
+/// The JSON pointers to the specifications of its pods that mount a claim.
+fn pods_with_claims(spec: &WorkloadSpec, manifest: &Manifest) -> Vec<String> {
+    let object = manifest.object();
+    let mounts = |value: &Json| references(value).iter().any(|id| id.group_kind.is_volume());
+    let mut pointers = manifest.pod_pointers();
+    if manifest.group_kind().has_nested_pods() {
+        let is_known = spec.knows_kind_of(manifest);
+        pointers.retain(|pointer| is_known && object.pointer(pointer).is_some_and(mounts));
+    } else if !mounts(object) && object["spec"]["volumeClaimTemplates"].is_null() {
+        pointers.clear();
+    }
+    pointers
 }
 
 fn patch(manifest: &Manifest, object: &mut Value, site: &Site<'_>) {
-    if let Some(pointer) = pod_with_claims(manifest) {
-        guard::add(object, pointer, site, &security(site.spec));
+    if spans_nodes(site.spec) {
+        return;
     }
+    for pointer in pods_with_claims(site.spec, manifest) {
+        guard::add(object, &pointer, site, &security(site.spec));
+    }
+}
+
+/// Whether the pods of a job mount its claims on any node. They then get no guard, which needs the mover's node.
+fn spans_nodes(spec: &WorkloadSpec) -> bool {
+    let is_shared = |claim: &Claim<'_>| {
+        let mut modes = claim.object["spec"]["accessModes"].parts();
+        modes.any(|mode| *mode == "ReadWriteMany")
+    };
+    spec.is_job() && consistency(spec) != Consistency::Paused && claims(spec).iter().all(is_shared)
 }
 
 /// Puts the orders and the settings into the mover's Secret, so that their change restarts no pod. A running pod gets the Secret a minute
@@ -319,8 +335,10 @@ fn mover_pod(site: &Site<'_>, claims: &[Claim<'_>]) -> Value {
 
 /// The workload's pods that mount claims.
 fn application_pods(spec: &WorkloadSpec) -> impl Iterator<Item = (&Manifest, &Json)> {
-    let manifests = spec.manifests.iter();
-    manifests.filter_map(|it| Some((it, it.object().pointer(pod_with_claims(it)?)?)))
+    spec.manifests.iter().flat_map(|manifest| {
+        let pointers = pods_with_claims(spec, manifest).into_iter();
+        pointers.filter_map(move |pointer| Some((manifest, manifest.object().pointer(&pointer)?)))
+    })
 }
 
 /// Lets the mover run only where the application may run, and beside pods that were started without `spec.data`.

@@ -46,8 +46,10 @@ impl HostRules {
 
     fn unlisted_class<'a>(&self, manifest: &'a Manifest) -> Found<'a> {
         let allowed = self.priority_classes.as_ref()?;
-        let class = manifest.guest_pod()?["priorityClassName"].as_str()?;
-        (!class.is_empty() && !allowed.contains(class)).then_some(("priorityClassName", class))
+        let pods = manifest.guest_pods().into_iter();
+        let mut classes = pods.filter_map(|pod| pod["priorityClassName"].as_str());
+        let class = classes.find(|class| !class.is_empty() && !allowed.contains(*class))?;
+        Some(("priorityClassName", class))
     }
 
     fn unlisted_hostname<'a>(&self, manifest: &'a Manifest) -> Found<'a> {

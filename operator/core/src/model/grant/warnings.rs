@@ -10,7 +10,7 @@ use crate::workload::GroupKind;
 #[must_use]
 pub fn warnings(grant: &Grant, rules: &HostRules) -> Vec<String> {
     let has = |test: fn(&GroupKind) -> bool| grant.kinds.iter().any(test);
-    let pods = has(|kind| kind.pod_pointer().is_some());
+    let pods = has(GroupKind::has_pods);
     let services = has(|kind| kind.group.is_empty() && kind.kind == "Service");
     let (is_made, quota) = (grant.host_namespace.is_none(), &grant.limits.quota);
     let is_unlimited = |most: Option<u32>, resource: &str| {

@@ -5,8 +5,12 @@ use serde_json::Value;
 use super::{
     Health,
     fields::{condition, holds, items, number, text, with_current_conditions},
+    jobs,
 };
-use crate::workload::{GroupKind, Readiness, Runs};
+use crate::{
+    report::NO_NODE,
+    workload::{GroupKind, Readiness, Runs},
+};
 
 pub(super) const OUTDATED: &str = "its controller has not seen the newest change";
 pub(super) const UNBOUND: &str = "is not bound to a volume";
@@ -24,7 +28,9 @@ pub(super) fn assess(object: &Value) -> Health {
         Readiness::StatefulSet => stateful_set(object),
         Readiness::ReplicaSet => replica_set(object),
         Readiness::DaemonSet => daemon_set(object),
-        Readiness::Job => job(object),
+        Readiness::Job | Readiness::JobSet | Readiness::RayJob | Readiness::TrainJob => {
+            jobs::assess(object)
+        }
         Readiness::Pod => pod(object),
         Readiness::Claim => claim(object),
         Readiness::Autoscaler => autoscaler(object),
@@ -44,7 +50,8 @@ pub(super) fn runs(object: &Value) -> bool {
         }
         Runs::Pod => !matches!(text(object, "/status/phase"), "Succeeded" | "Failed"),
         Runs::Replicas | Runs::NamedReplicas => counts("/status/replicas"),
-        Runs::ScheduledJobs => true,
+        Runs::CustomJob => !jobs::has_succeeded(object) && jobs::failure(object).is_none(),
+        Runs::ScheduledJobs | Runs::Groups => true,
         Runs::Nothing | Runs::Storage => of.is_custom(),
     }
 }
@@ -208,17 +215,6 @@ pub(super) fn is_waiting_job(object: &Value) -> bool {
     object["kind"] == "Job" && of("active") > 0 && of("ready") == 0
 }
 
-/// A running Job is healthy; it need not be complete.
-fn job(object: &Value) -> Health {
-    if let Some(("True", reason, message)) = condition(object, "Failed") {
-        return Health::failed(format!("failed ({reason}): {message}"));
-    }
-    let started = object.pointer("/status/startTime").is_some();
-    Health::ready_if(started || holds(object, "Suspended"), || {
-        "has not started".into()
-    })
-}
-
 fn pod(object: &Value) -> Health {
     match text(object, "/status/phase") {
         "Succeeded" => return Health::Ready,
@@ -254,7 +250,7 @@ fn failed_words(pod: &Value) -> String {
 /// Why a pod finds no node.
 pub(super) fn unscheduled_words(pod: &Value) -> Option<String> {
     match condition(pod, "PodScheduled") {
-        Some(("False", "Unschedulable", message)) => Some(format!("has no node: {message}")),
+        Some(("False", "Unschedulable", message)) => Some(format!("{NO_NODE}{message}")),
         Some(("False", "SchedulingGated", _)) => Some("waits at a scheduling gate".to_owned()),
         _ => None,
     }

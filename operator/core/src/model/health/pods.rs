@@ -8,10 +8,19 @@ use super::{
 };
 use crate::workload::{GroupKind, Stop};
 
-/// The labels of the pods that a controller of Kubernetes has started for `object`; `None` if it is no such object.
+/// The labels of the pods that a known controller has started for `object`; `None` if it is no such object.
 #[must_use]
 pub fn labels_of_pods(object: &Value) -> Option<String> {
     let of = GroupKind::of(object);
+    if of.has_nested_pods() {
+        let (label, value) = match of.kind.as_str() {
+            "RayJob" => ("ray.io/cluster", "/status/rayClusterName"),
+            "LeaderWorkerSet" => ("leaderworkerset.sigs.k8s.io/name", "/metadata/name"),
+            // A TrainJob makes a JobSet of its own name.
+            _ => ("jobset.sigs.k8s.io/jobset-name", "/metadata/name"),
+        };
+        return Some(format!("{label}={}", object.pointer(value)?.as_str()?));
+    }
     let runs_pods = matches!(of.stop(), Some(Stop::Scale | Stop::Suspend | Stop::Delete));
     if !runs_pods {
         return None;

@@ -1,8 +1,8 @@
 //! The rules of a specification that can be checked without a cluster.
 
 use super::{
-    MAX_MANIFESTS, MAX_SPREAD, MAX_STANDBYS, Manifest, Mode, PlacementRules, SpecError,
-    WorkloadSpec,
+    MAX_MANIFESTS, MAX_SPREAD, MAX_STANDBYS, Manifest, Mode, PlacementRules, STOP_ANNOTATION,
+    SpecError, WorkloadSpec,
     check_manifest::{check_exported, check_manifests},
     check_overrides,
     items::check_items,
@@ -45,7 +45,8 @@ impl WorkloadSpec {
         self.check_schedules()?;
         self.check_parts()?;
         self.check_gates()?;
-        self.check_stops(false)?;
+        self.check_jobs()?;
+        self.with_job_rules().check_stops(false)?;
         self.manifests.iter().try_for_each(|manifest| {
             manifest.own_on_immutable()?;
             manifest.egress()?;
@@ -103,7 +104,9 @@ impl WorkloadSpec {
             let must_stop = self.stops_with_lease() || standby > 0;
             let is_exempt =
                 as_level_2 && manifest.group_kind().was_built_in() || self.is_driven(manifest);
-            if manifest.stop()?.is_none() && must_stop && !is_exempt {
+            let is_known =
+                self.knows_kind_of(manifest) || manifest.annotation(STOP_ANNOTATION).is_some();
+            if (manifest.stop()?.is_none() || !is_known) && must_stop && !is_exempt {
                 return Err(SpecError::NoStop {
                     asked,
                     object: manifest.to_string(),

@@ -252,7 +252,7 @@ impl WorkloadSpec {
                 "needs `failover.standby` of at least 1: the standbys keep the copies".to_owned(),
             ));
         }
-        if self.preemptible {
+        if self.preemptible && !self.is_job() {
             return Err(SpecError::Data(
                 "excludes `preemptible`: a primary leaves only with its data".to_owned(),
             ));

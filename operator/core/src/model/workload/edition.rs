@@ -1,8 +1,8 @@
-//! The edition of a specification: whether the placement rules of level 3 apply to it.
+//! The edition of a specification: whether the placement rules of level 3 or 4 apply to it.
 //!
-//! These rules tie replicas to their Services, divide KEDA's limits, give external resources to one host and skip hooks. A
-//! specification gets the edition with its first edit at level 3, and only if a rule concerns it, so older operators can still host
-//! all other workloads.
+//! The rules of level 3 tie replicas to their Services, divide KEDA's limits, give external resources to one host and skip hooks. The
+//! rules of level 4 are about jobs. A specification gets an edition with its first edit at that level, and only if a rule concerns it, so
+//! older operators can still host all other workloads.
 
 use super::{
     Manifest, SpecError, WorkloadSpec,
@@ -20,11 +20,12 @@ impl WorkloadSpec {
         // An earlier revision may be affected by the edition.
         let is_required =
             self.bundle.is_some() || self.rollout.is_some() || self.check_edition().is_err();
-        if !(is_required || level >= Level::EDITIONS && self.is_affected_by_edition()) {
-            return;
-        }
-        if stored != Some(self) {
+        let is_affected = is_required || level >= Level::EDITIONS && self.is_affected_by_edition();
+        if is_affected && stored != Some(self) {
             self.edition = Level::EDITIONS;
+        }
+        if level >= Level::JOBS && self.is_affected_by_job_rules() && stored != Some(self) {
+            self.edition = Level::JOBS;
         }
     }
 

@@ -172,6 +172,8 @@ pub enum SpecError {
         "no member can be both in `placement.domicile` ({domicile}) and in {asked}, as `placement.require` asks: leave one of them out"
     )]
     OutsideDomicile { domicile: String, asked: String },
+    #[error("{object} {problem}")]
+    Job { object: String, problem: String },
     /// The clusters of its owner could not show it.
     #[error(
         "`placement.domicile` must have at most {MAX_DOMICILE} jurisdictions, not {0}, with the groups of this cluster's settings written out"

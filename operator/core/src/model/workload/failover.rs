@@ -10,6 +10,9 @@ use crate::json::Json;
 /// How long replicas stay with a member that does not keep them ready, unless the workload says.
 const UNHEALTHY_AFTER: Duration = Duration::from_mins(1);
 
+/// The same for a job. A node with GPUs takes minutes to join a cluster.
+const JOB_UNHEALTHY_AFTER: Duration = Duration::from_mins(10);
+
 /// How long a member that is back must be well before it gets its part again, unless the workload says: long enough that a link
 /// or a machine that fails again does so before.
 pub(crate) const FAILBACK_AFTER: Duration = Duration::from_mins(10);
@@ -115,11 +118,12 @@ impl WorkloadSpec {
     /// How long replicas stay with a member that does not keep them ready; `None` is for ever.
     ///
     /// The default is a minute for a divided workload without claims, and never otherwise: the stop of a `Single` on a dead node cannot be
-    /// confirmed, and data in a volume does not move.
+    /// confirmed, and data in a volume does not move. A job has ten minutes, unless it would leave its claims behind.
     #[must_use]
     pub fn unhealthy_after(&self) -> Option<Duration> {
         match self.failover.unhealthy_after_seconds {
             Some(seconds) => unless_never(seconds),
+            None if self.is_movable_job() => Some(JOB_UNHEALTHY_AFTER),
             None if self.placement.mode != Mode::Divided || self.has_claims() => None,
             None => Some(UNHEALTHY_AFTER),
         }

@@ -68,7 +68,9 @@ impl WorkloadSpec {
             return Err(SpecError::FencedWithoutNeed);
         }
         let mut manifests = self.manifests.iter().filter(|it| !self.is_driven(it));
-        let unfenced = manifests.find_map(|it| Some((it, it.unfenced()?)));
+        let unfenced = manifests.find_map(|manifest| {
+            Some((manifest, manifest.unfenced(self.knows_kind_of(manifest))?))
+        });
         unfenced.map_or(Ok(()), |(manifest, why)| {
             let object = manifest.to_string();
             Err(SpecError::Unfenced { object, why })
@@ -78,28 +80,27 @@ impl WorkloadSpec {
 
 impl Manifest {
     /// Why its pods cannot have a fence; `None` if they can, or if it has none.
-    fn unfenced(&self) -> Option<&'static str> {
+    fn unfenced(&self, is_kind_known: bool) -> Option<&'static str> {
         if self.stop().ok().flatten() == Some(Stop::Nothing) {
             return None;
         }
-        let Some(pointer) = self.group_kind().pod_pointer() else {
+        let has_templates =
+            self.group_kind().pod_pointer().is_some() || self.pod_specs().count() > 0;
+        if !is_kind_known || !has_templates {
             return Some("is of a kind whose pods are not known");
-        };
-        let pod = self.object().pointer(pointer)?;
-        let shares = |field: &str| pod[field] == true;
-        shares("hostPID").then_some("sets `hostPID`: it would end the processes of the whole node")
+        }
+        let shares_processes = self.pod_specs().any(|pod| pod["hostPID"] == true);
+        shares_processes.then_some("sets `hostPID`: it would end the processes of the whole node")
     }
 
     /// Whether the fence of its pods would have to run as root.
     pub(super) fn needs_root_fence(&self) -> bool {
-        let pod = self
-            .group_kind()
-            .pod_pointer()
-            .and_then(|pointer| self.object().pointer(pointer));
-        let Some(Value::Object(pod)) = pod.map(Value::from) else {
-            return false;
+        let runs_as_root = |pod: Value| {
+            pod.as_object()
+                .is_some_and(|pod| fence_users(pod).contains(&ROOT))
         };
-        self.stop().ok().flatten() != Some(Stop::Nothing) && fence_users(&pod).contains(&ROOT)
+        self.stop().ok().flatten() != Some(Stop::Nothing)
+            && self.pod_specs().map(Value::from).any(runs_as_root)
     }
 
     /// Adds a fence to the pods that `object` describes, which is this manifest as it is in a host.
@@ -125,29 +126,28 @@ impl Manifest {
         if self.stop().ok().flatten() == Some(Stop::Nothing) {
             return;
         }
-        let Some(pointer) = self.group_kind().pod_pointer() else {
-            return;
-        };
-        let is_paused = is_paused(object, pointer);
-        let Some(pod) = object.pointer_mut(pointer).and_then(Value::as_object_mut) else {
-            return;
-        };
         let grace = self.grace_seconds().min(most_grace);
-        let mut first = Vec::new();
-        for user in fence_users(pod) {
-            let mut of_user = fence_container(fence, member, workload, grace, user);
-            if !first.is_empty() {
-                of_user["name"] = json!(format!("{CONTAINER}-{user}"));
+        for pointer in self.pod_pointers() {
+            let is_paused = is_paused(object, &pointer);
+            let Some(pod) = object.pointer_mut(&pointer).and_then(Value::as_object_mut) else {
+                continue;
+            };
+            let mut first = Vec::new();
+            for user in fence_users(pod) {
+                let mut of_user = fence_container(fence, member, workload, grace, user);
+                if !first.is_empty() {
+                    of_user["name"] = json!(format!("{CONTAINER}-{user}"));
+                }
+                if is_paused {
+                    mount_store(&mut of_user);
+                }
+                first.push(of_user);
             }
-            if is_paused {
-                mount_store(&mut of_user);
-            }
-            first.push(of_user);
+            pod.insert("shareProcessNamespace".into(), json!(true));
+            let containers = pod.entry("initContainers").or_insert(Value::Null);
+            first.extend(containers.as_array().cloned().unwrap_or_default());
+            *containers = Value::Array(first);
         }
-        pod.insert("shareProcessNamespace".into(), json!(true));
-        let containers = pod.entry("initContainers").or_insert(Value::Null);
-        first.extend(containers.as_array().cloned().unwrap_or_default());
-        *containers = Value::Array(first);
     }
 }
 

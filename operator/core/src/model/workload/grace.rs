@@ -28,11 +28,11 @@ impl Manifest {
             return 0;
         }
         let named = longest(self.object());
-        match self.group_kind().stop() {
-            Some(_) => named.unwrap_or(DEFAULT_SECONDS),
-            // An object of a custom kind may run pods that it does not describe.
-            None => named.unwrap_or(0).max(DEFAULT_SECONDS),
+        if self.group_kind().is_custom() {
+            // Its controller may run pods that it does not describe.
+            return named.unwrap_or(0).max(DEFAULT_SECONDS);
         }
+        named.unwrap_or(DEFAULT_SECONDS)
     }
 }
 

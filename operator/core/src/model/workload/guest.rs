@@ -37,7 +37,10 @@ fn objection(manifest: &Manifest) -> Option<(&'static str, &'static str)> {
         let why = "the host's limits have this name; choose another name";
         return Some(("metadata.name: hanse-guest", why));
     }
-    let pod = manifest.guest_pod()?;
+    manifest.guest_pods().into_iter().find_map(pod_objection)
+}
+
+fn pod_objection(pod: &Json) -> Option<(&'static str, &'static str)> {
     if pod["nodeName"]
         .as_str()
         .is_some_and(|name| !name.is_empty())
@@ -66,11 +69,20 @@ fn tolerates_control_plane(toleration: &Json) -> bool {
 }
 
 impl Manifest {
-    /// The pod specification that a host checks. A custom kind is taken to have it where a Deployment does.
-    pub(crate) fn guest_pod(&self) -> Option<&Json> {
-        let pointer = self.group_kind().pod_pointer();
-        self.object()
-            .pointer(pointer.unwrap_or("/spec/template/spec"))
+    /// The pod specifications that a host checks. An unknown kind is taken to have its template where a Deployment does. Of a known custom
+    /// kind every nested object counts, because some of these kinds patch their pods outside the templates.
+    pub(crate) fn guest_pods(&self) -> Vec<&Json> {
+        let kind = self.group_kind();
+        if !kind.has_nested_pods() {
+            let pointer = kind.pod_pointer().unwrap_or("/spec/template/spec");
+            return self.object().pointer(pointer).into_iter().collect();
+        }
+        let (mut nested, mut unvisited) = (Vec::new(), vec![&self.object()["spec"]]);
+        while let Some(value) = unvisited.pop() {
+            unvisited.extend(value.parts());
+            nested.extend(value.as_object().map(|_| value));
+        }
+        nested
     }
 }
 

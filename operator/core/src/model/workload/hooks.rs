@@ -39,7 +39,7 @@ impl Manifest {
     /// Whether later stages wait until it has succeeded: a Job with a wave, or a Pod with a step.
     #[must_use]
     pub fn must_succeed(&self) -> bool {
-        self.can_complete() && self.is_awaited() && (self.kind == "Job" || self.stage().step > 0)
+        self.can_complete() && self.is_awaited() && (self.kind != "Pod" || self.stage().step > 0)
     }
 
     pub(super) fn is_hook(&self) -> bool {

@@ -19,6 +19,10 @@ pub(crate) enum Runs {
     Daemons,
     /// Pods that run to completion.
     Job,
+    /// Pods of several templates that run to completion together.
+    CustomJob,
+    /// `spec.replicas` groups of a leader and its workers.
+    Groups,
     /// Jobs on a schedule.
     ScheduledJobs,
     /// It is a pod.
@@ -39,6 +43,9 @@ pub(crate) enum Readiness {
     ReplicaSet,
     DaemonSet,
     Job,
+    JobSet,
+    RayJob,
+    TrainJob,
     Pod,
     Claim,
     Autoscaler,
@@ -130,6 +137,10 @@ const KINDS: &[Row] = &[
     row(50, "", &["ReplicationController"]).runs(Runs::Replicas).ready(Readiness::ReplicaSet),
     row(50, "", &["Pod"]).runs(Runs::Pod).ready(Readiness::Pod),
     row(50, "batch", &["Job"]).runs(Runs::Job).ready(Readiness::Job).adoptable().pruned_at_once(),
+    row(50, "jobset.x-k8s.io", &["JobSet"]).runs(Runs::CustomJob).ready(Readiness::JobSet).pruned_at_once(),
+    row(50, "ray.io", &["RayJob"]).runs(Runs::CustomJob).ready(Readiness::RayJob).pruned_at_once(),
+    row(50, "trainer.kubeflow.org", &["TrainJob"]).runs(Runs::CustomJob).ready(Readiness::TrainJob).pruned_at_once(),
+    row(50, "leaderworkerset.x-k8s.io", &["LeaderWorkerSet"]).runs(Runs::Groups).ready(Readiness::Available),
     row(50, "batch", &["CronJob"]).runs(Runs::ScheduledJobs).ready(Readiness::Exists).pruned_at_once(),
     row(60, "autoscaling", &["HorizontalPodAutoscaler"]).ready(Readiness::Autoscaler).pruned_at_once(),
     row(60, "autoscaling.k8s.io", &["VerticalPodAutoscaler"]),
@@ -177,17 +188,17 @@ impl GroupKind {
             .any(|row| row.is_pruned_at_once && row.kinds.contains(&self.kind.as_str()))
     }
 
-    /// How its objects are stopped; `None` for a custom kind.
+    /// How its objects are stopped; `None` for an unknown kind.
     pub(crate) fn stop(&self) -> Option<Stop> {
         match self.runs() {
             Runs::Replicas | Runs::NamedReplicas => Some(Stop::Scale),
             Runs::Job | Runs::ScheduledJobs => Some(Stop::Suspend),
-            Runs::Daemons | Runs::Pod => Some(Stop::Delete),
+            Runs::Daemons | Runs::Pod | Runs::CustomJob | Runs::Groups => Some(Stop::Delete),
             Runs::Nothing | Runs::Storage => (!self.is_custom()).then_some(Stop::Nothing),
         }
     }
 
-    /// The JSON pointer to the pod specification in its objects, if Hanse knows it.
+    /// The JSON pointer to the pod specification in its objects, if Hanse knows it and there is only one.
     #[must_use]
     pub fn pod_pointer(&self) -> Option<&'static str> {
         match self.runs() {
@@ -196,8 +207,25 @@ impl GroupKind {
                 Some("/spec/template/spec")
             }
             Runs::ScheduledJobs => Some("/spec/jobTemplate/spec/template/spec"),
-            Runs::Nothing | Runs::Storage => None,
+            Runs::Nothing | Runs::Storage | Runs::CustomJob | Runs::Groups => None,
         }
+    }
+
+    /// Whether Hanse knows the pods of its objects.
+    #[must_use]
+    pub fn has_pods(&self) -> bool {
+        !matches!(self.runs(), Runs::Nothing | Runs::Storage)
+    }
+
+    /// Whether it is a custom kind whose pods Hanse knows.
+    pub(crate) fn has_nested_pods(&self) -> bool {
+        matches!(self.runs(), Runs::CustomJob | Runs::Groups)
+    }
+
+    /// Whether it is a Job or a custom kind of job.
+    #[must_use]
+    pub fn is_any_job(&self) -> bool {
+        matches!(self.runs(), Runs::Job | Runs::CustomJob)
     }
 
     /// Whether `spec.replicas` is the number of its pods.
@@ -207,12 +235,12 @@ impl GroupKind {
 
     /// Whether it runs pods that cannot be divided among members.
     pub(super) fn is_task(&self) -> bool {
-        matches!(self.runs(), Runs::Pod | Runs::Job | Runs::ScheduledJobs)
+        self.ends() || self.runs() == Runs::ScheduledJobs
     }
 
     /// Whether its objects run to completion.
     pub(crate) fn ends(&self) -> bool {
-        matches!(self.runs(), Runs::Pod | Runs::Job)
+        self.is_any_job() || self.runs() == Runs::Pod
     }
 
     /// Whether a second instance in another member is harmless, as during a surge.
@@ -234,6 +262,7 @@ mod tests {
             ("apps", "Deployment", 50, Some(Stop::Scale), true),
             ("apps", "StatefulSet", 50, Some(Stop::Scale), false),
             ("batch", "CronJob", 50, Some(Stop::Suspend), false),
+            ("jobset.x-k8s.io", "JobSet", 50, Some(Stop::Delete), false),
             ("keda.sh", "ScaledObject", 60, None, false),
             ("example.com", "Deployment", 50, None, false),
         ];

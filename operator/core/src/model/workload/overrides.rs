@@ -393,13 +393,16 @@ fn filled_in_text<'l>(
 
 /// Replaces the registry of the images in an object's pods.
 fn use_registry(object: &mut Value, kind: &GroupKind, registry: &str) {
-    // A custom kind may describe its pods like a Deployment.
-    let pods = kind.pod_pointer().unwrap_or("/spec/template/spec");
-    let Some(Value::Object(pods)) = object.pointer_mut(pods) else {
-        return;
-    };
-    for field in ["initContainers", "containers"] {
-        let containers = pods.get_mut(field).and_then(Value::as_array_mut);
+    let mut pods = super::pod_pointers(object);
+    if !kind.has_pods() {
+        // An unknown kind may describe its pods like a Deployment.
+        pods.push("/spec/template/spec".to_owned());
+    }
+    let lists = pods
+        .iter()
+        .flat_map(|pod| ["initContainers", "containers"].map(|list| format!("{pod}/{list}")));
+    for list in lists {
+        let containers = object.pointer_mut(&list).and_then(Value::as_array_mut);
         for container in containers.into_iter().flatten() {
             if let Some(image) = container["image"].as_str() {
                 container["image"] = Value::String(from_registry(image, registry));

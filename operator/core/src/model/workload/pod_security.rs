@@ -106,7 +106,11 @@ impl WorkloadSpec {
         if self.overrides.iter().any(changes) {
             return Vec::new();
         }
-        let pods: Vec<_> = self.manifests.iter().filter_map(pod).collect();
+        let pods: Vec<_> = self
+            .manifests
+            .iter()
+            .flat_map(Manifest::pod_specs)
+            .collect();
         let is_broken = |breaks: Breaks| pods.iter().any(|pod| breaks_any(pod, breaks));
         let broken = RULES.iter().filter(|(_, breaks)| is_broken(*breaks));
         let has_root_fence =
@@ -116,12 +120,6 @@ impl WorkloadSpec {
             .chain(has_root_fence.then_some(ROOT_FENCE))
             .collect()
     }
-}
-
-/// The specification of its pods. The additions of a custom kind's controller are unknown.
-fn pod(manifest: &Manifest) -> Option<&Json> {
-    let pointer = manifest.group_kind().pod_pointer()?;
-    manifest.object().pointer(pointer)
 }
 
 /// Whether a container of the pod breaks the rule. Windows, and pods with users of their own, have other rules.

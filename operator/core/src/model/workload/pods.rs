@@ -2,7 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Manifest, Mode, Runs, ScaleTarget, Share, SpecError, WorkloadSpec};
+use serde_json::{Value, json};
+
+use super::{
+    Manifest, ManifestId, Mode, Runs, ScaleTarget, Share, SpecError, WorkloadSpec,
+    templates::{Template, Templates},
+};
 use crate::{
     capacity::{ImageNumber, PodDemand, Resources, image_number, thousandths},
     json::Json,
@@ -20,10 +25,10 @@ pub type Demands = Vec<(PodDemand, u32)>;
 /// The number of a `DaemonSet`'s pods is unknown, and a `CronJob`'s pods come and go. Both count once they run.
 #[derive(Debug, Clone, Default)]
 pub struct Pods {
-    /// The pod of each scalable object, and the pods per replica: one, except for a part of a Job.
+    /// The pod of each scalable object, and the pods per replica: one, except for a part of a Job and a group of a `LeaderWorkerSet`.
     scaled: BTreeMap<ScaleTarget, (PodDemand, u32)>,
-    /// The pod of each task, and its number of pods.
-    tasks: BTreeMap<ScaleTarget, (PodDemand, u32)>,
+    /// The pods of each task.
+    tasks: BTreeMap<ScaleTarget, Demands>,
     /// The further pods that every host runs.
     fixed: Demands,
 }
@@ -32,15 +37,17 @@ impl WorkloadSpec {
     /// The requests of its pods.
     #[must_use]
     pub fn pods(&self) -> Pods {
+        self.pods_without(|_| false)
+    }
+
+    /// The same without the objects that every host would run, and that have ended.
+    pub(crate) fn pods_without(&self, has_ended: impl Fn(&ManifestId) -> bool) -> Pods {
         let mut pods = Pods::default();
         let tasks = self.tasks();
         for manifest in &self.manifests {
-            let Some((spec, count)) = manifest.pods() else {
+            let mut demands = manifest.demands();
+            let Some((demand, count)) = demands.last().cloned() else {
                 continue;
-            };
-            let demand = PodDemand {
-                egress: manifest.egress().ok().flatten().unwrap_or(0),
-                ..PodDemand::of(&spec.into())
             };
             let id = manifest.id();
             let whole = manifest.part_of().filter(|_| tasks.contains(&id));
@@ -49,11 +56,23 @@ impl WorkloadSpec {
                 let part = pods.scaled.entry(ScaleTarget::Object(whole));
                 part.or_insert((demand, count));
             } else if manifest.is_scalable() {
-                pods.scaled.insert(ScaleTarget::Object(id), (demand, 1));
+                // The leader of a group counts as one more worker.
+                let each = demands
+                    .iter()
+                    .map(|(_, count)| *count)
+                    .fold(0, u32::saturating_add);
+                pods.scaled
+                    .insert(ScaleTarget::Object(id), (demand, each.max(1)));
             } else if tasks.contains(&id) {
-                pods.tasks.insert(ScaleTarget::Task(id), (demand, count));
-            } else {
-                pods.fixed.push((demand, count));
+                pods.tasks.insert(ScaleTarget::Task(id), demands);
+            } else if !has_ended(&id) {
+                if manifest.group_kind().runs() == Runs::Groups {
+                    let groups = whole_number(&manifest.object()["spec"]["replicas"]);
+                    for (_, count) in &mut demands {
+                        *count = count.saturating_mul(groups);
+                    }
+                }
+                pods.fixed.extend(demands);
             }
         }
         pods
@@ -62,12 +81,17 @@ impl WorkloadSpec {
     /// The images that its pods use.
     #[must_use]
     pub fn images(&self) -> BTreeSet<ImageNumber> {
-        let pods = self.manifests.iter().filter_map(Manifest::pods);
+        let pods = self.manifests.iter().flat_map(Manifest::pods);
         let lists = pods.flat_map(|(spec, _)| [&spec["initContainers"], &spec["containers"]]);
         let containers = lists.filter_map(Json::as_array).flatten();
         let images = containers.filter_map(|container| container["image"].as_str());
         images.map(image_number).collect()
     }
+}
+
+/// A count whose default is 1.
+fn whole_number(count: &Json) -> u32 {
+    u32::try_from(count.as_u64().unwrap_or(1)).unwrap_or(u32::MAX)
 }
 
 impl Pods {
@@ -89,7 +113,7 @@ impl Pods {
     /// The priced resources of a replica: one pod of each manifest. Without known pods, one pod without requests.
     #[must_use]
     pub fn one_of_each(&self) -> Resources {
-        let pods = self.scaled.values().chain(self.tasks.values());
+        let pods = self.scaled.values().chain(self.tasks.values().flatten());
         let pods = pods.chain(&self.fixed).map(|(pod, _)| pod.priced());
         let sum = pods.reduce(|sum, pod| sum.plus(&pod));
         sum.unwrap_or_else(|| PodDemand::default().priced())
@@ -125,8 +149,9 @@ impl Pods {
         });
         let tasks = share.iter().filter_map(|(target, count)| {
             let starts = count > had(target);
-            self.tasks.get(target).filter(|_| starts).cloned()
+            self.tasks.get(target).filter(|_| starts)
         });
+        let tasks = tasks.flatten().cloned();
         let starts = before.is_none_or(|before| before.total() == 0) && share.total() > 0;
         let fixed = self.fixed.iter().filter(|_| starts).cloned();
         fixed.chain(replicas).chain(tasks).collect()
@@ -173,22 +198,49 @@ impl Manifest {
             })
     }
 
-    /// The specification of its pods, and how many it runs where nothing says how many replicas it has.
-    fn pods(&self) -> Option<(&Json, u32)> {
-        let group_kind = self.group_kind();
-        let count = match group_kind.runs() {
-            Runs::Pod => 1,
-            Runs::Job => {
-                let parallelism = self.object().pointer("/spec/parallelism");
-                let parallelism = parallelism.and_then(Json::as_u64).unwrap_or(1);
-                u32::try_from(parallelism).unwrap_or(u32::MAX)
+    /// The requests of the pods of each of its templates.
+    fn demands(&self) -> Demands {
+        let pods = self.pods().into_iter();
+        let mut specs: Vec<_> = pods
+            .map(|(spec, count)| (Value::from(spec), count))
+            .collect();
+        if self.group_kind().is("trainer.kubeflow.org", "TrainJob") {
+            let trainer = &self.object()["spec"]["trainer"];
+            let container = json!({"resources": Value::from(&trainer["resourcesPerNode"])});
+            specs.push((
+                json!({"containers": [container]}),
+                whole_number(&trainer["numNodes"]),
+            ));
+        }
+        let demand = |spec: &Value| PodDemand {
+            egress: self.egress().ok().flatten().unwrap_or(0),
+            ..PodDemand::of(spec)
+        };
+        specs
+            .iter()
+            .map(|(spec, count)| (demand(spec), *count))
+            .collect()
+    }
+
+    /// The specifications of its pods, each with the number of its pods; in one replica, if the object has replicas.
+    fn pods(&self) -> Vec<(&Json, u32)> {
+        let (kind, object) = (self.group_kind(), self.object());
+        let count = match kind.runs() {
+            Runs::CustomJob | Runs::Groups => {
+                let mut templates = Templates::of(&kind, object).found;
+                templates.retain(|template| template.pods > 0);
+                let spec =
+                    |template: &Template| Some((object.pointer(&template.pointer)?, template.pods));
+                return templates.iter().filter_map(spec).collect();
             }
-            _ if self.is_scalable() => 0,
-            _ => return None,
+            Runs::Job => whole_number(&object["spec"]["parallelism"]),
+            Runs::Pod => 1,
+            _ if self.is_scalable() => 1,
+            _ => return Vec::new(),
         };
         // A custom kind that scales may describe its pods like a Deployment.
-        let pointer = group_kind.pod_pointer().unwrap_or("/spec/template/spec");
-        Some((self.object().pointer(pointer)?, count))
+        let pointer = kind.pod_pointer().unwrap_or("/spec/template/spec");
+        Vec::from_iter(object.pointer(pointer).map(|spec| (spec, count)))
     }
 }
 

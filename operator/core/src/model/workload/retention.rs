@@ -67,7 +67,7 @@ impl WorkloadSpec {
         let mut read = self
             .manifests
             .iter()
-            .filter(|it| it.group_kind().pod_pointer().is_some())
+            .filter(|it| it.group_kind().has_pods() && self.knows_kind_of(it))
             .flat_map(|it| references(it.object()));
         manifest.is_external()
             && secret.is_none_or(|secret| {

@@ -105,7 +105,8 @@ impl Manifest {
     /// Whether it is a Job, or a Pod whose containers are not always restarted.
     fn runs_to_an_end(&self) -> bool {
         let policy = self.object()["spec"]["restartPolicy"].as_str();
-        self.can_complete() && (self.kind != "Pod" || policy.is_some_and(|name| name != "Always"))
+        self.is_built_in_task()
+            && (self.kind != "Pod" || policy.is_some_and(|name| name != "Always"))
     }
 
     /// This manifest with the replica counts of `newer`.
@@ -463,7 +464,10 @@ impl WorkloadSpec {
 
     /// Whether a task comes after all lasting objects, like a post-upgrade hook.
     fn waits_for_all_hosts(&self, id: &ManifestId) -> bool {
-        let lasting = self.manifests.iter().filter(|each| !each.can_complete());
+        let lasting = self
+            .manifests
+            .iter()
+            .filter(|each| !each.is_built_in_task());
         let last = lasting.map(Manifest::stage).max();
         self.manifests
             .iter()

@@ -305,7 +305,7 @@ impl WorkloadSpec {
                 "is not for the workloads of a `bundle`: leave it out, or wrap a part of the chart that fits one workload",
             ));
         }
-        if self.manifests.iter().all(Manifest::can_complete) {
+        if self.manifests.iter().all(Manifest::is_built_in_task) {
             return Err(SpecError::rollout(
                 "needs an object in `manifests` that is no Job and no Pod: leave it out",
             ));

@@ -11,10 +11,10 @@ impl WorkloadSpec {
         if self.placement.mode != Mode::Divided || !self.manifests.iter().any(is_divided) {
             return Vec::new();
         }
-        let tasks = self
-            .manifests
-            .iter()
-            .filter(|it| it.group_kind().is_task() || self.has_one_host(it));
+        let tasks = self.manifests.iter().filter(|manifest| {
+            manifest.group_kind().is_task() && self.knows_kind_of(manifest)
+                || self.has_one_host(manifest)
+        });
         tasks.map(Manifest::id).collect()
     }
 

@@ -8,8 +8,9 @@ use serde_json::Value;
 use super::LogQuery;
 use crate::health::bounded;
 
-/// The longest chain of owners between a pod and a manifest: a custom object, its Deployment, and a `ReplicaSet`.
-const MAX_OWNERS: usize = 3;
+/// The longest chain of owners between a pod and a manifest: a `LeaderWorkerSet`, its `StatefulSet`, a leader, and the `StatefulSet` of
+/// the workers.
+const MAX_OWNERS: usize = 4;
 
 fn text(object: &Value, pointer: &str) -> String {
     bounded(

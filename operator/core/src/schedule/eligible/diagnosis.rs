@@ -113,12 +113,25 @@ pub struct Diagnosis {
     /// How many replicas its timetable asks for, instead of `placement.replicas`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wanted: Option<u32>,
+    /// Whether it is a job that has succeeded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub complete: bool,
     /// The generation of the workload that this is about; 0 before the first plan.
     #[serde(default)]
     pub generation: Generation,
 }
 
+/// The start of the message about a job that waits for room.
+pub(crate) const QUEUED_AT: &str = "queued at position";
+
 impl Diagnosis {
+    /// Whether it is a job that waits for room.
+    #[must_use]
+    pub fn is_queued(&self) -> bool {
+        let why = self.unplaced.as_deref();
+        why.is_some_and(|why| why.starts_with(QUEUED_AT))
+    }
+
     /// Whether a `Single` only waits for its former host to stop or to hand its data over. Such a wait ends by itself. Leaders of every
     /// release use these words for it.
     #[must_use]

@@ -119,7 +119,7 @@ impl Rooms {
             let has_quotas = !reported.quotas.is_empty();
             Recent {
                 epoch: row.epoch,
-                demands: workload.spec.pods().added(None, &row.share),
+                demands: workload.pods().added(None, &row.share),
                 namespace: namespace_in(host, key, state, has_quotas),
             }
         });

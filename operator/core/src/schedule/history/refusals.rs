@@ -6,6 +6,7 @@
 //! - A member that only has the objects ready (`failover.standby`) refuses them likewise, and another one takes its place.
 //! - That member is avoided (`Workload::avoided`, in the ledger) until the workload is edited or [`AVOIDED_FOR`] is over.
 //! - What runs also stays where an override is for that member: others do not have the mistake that may be in it.
+//! - A job that waits in its host's Kueue leaves in the same way.
 //! - A share that no member takes stays where it is.
 
 use std::{collections::BTreeMap, time::Duration};
@@ -38,7 +39,11 @@ impl Refusals {
         let reports = input.reports.of(key);
         // The gates judge a host that tests a revision.
         let reports = reports.filter(|(member, _)| {
-            !workload.is_testing(member) && input.refusal(key, workload, member).is_some()
+            let is_queued = input
+                .report(key, workload, member)
+                .is_some_and(PlacementReport::is_queued);
+            let refuses = input.refusal(key, workload, member).is_some();
+            !workload.is_testing(member) && (refuses || is_queued && workload.spec.is_movable_job())
         });
         let since = |(member, _): (&MemberName, _)| {
             let known = refused.get(member);
@@ -92,7 +97,7 @@ fn loses_nothing(
     member: &MemberName,
     refused: &PlacementReport,
 ) -> bool {
-    if !refused.runs {
+    if !refused.runs || refused.is_queued() {
         return true;
     }
     let row = input.state.members.get(member);

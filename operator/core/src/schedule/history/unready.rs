@@ -7,6 +7,7 @@
 //!
 //! - A replica is lacking if it was ready at this generation and no longer is, or if its pod finds no node. If an object other than a Job
 //!   has failed permanently, all unready replicas are lacking. A starting replica is not.
+//! - A job is lacking while one of its pods finds no node.
 //! - Replicas that are lacking for `failover.unhealthyAfter` without a break move, if another host is ready with the same generation or
 //!   there is no other host. A workload that fails everywhere stays.
 //! - For as long as a member that refused something, that member gets no more of the workload than it had ready.
@@ -23,7 +24,7 @@ use crate::{
     per_host::PerHost,
     report::{PlacementPhase, PlacementReport},
     state::Workload,
-    workload::Mode,
+    workload::{Manifest, Mode},
 };
 
 /// When each host began to lack replicas, on the leader's monotonic clock.
@@ -195,6 +196,13 @@ impl<'a> Row<'a> {
         // A task that has failed has used up its tries, and would not begin elsewhere.
         if self.report.phase == PlacementPhase::Failed && self.workload.failed.is_empty() {
             return missing;
+        }
+        let spec = &self.workload.spec;
+        if spec.is_job() {
+            return if self.report.lacks_node() { missing } else { 0 };
+        }
+        if self.report.awaits_job() && !spec.manifests.iter().any(Manifest::is_scalable) {
+            return 0;
         }
         let lost = most.saturating_sub(self.report.ready);
         let waiting = self.capacity.map_or(0, |it| waiting(self.workload, it));

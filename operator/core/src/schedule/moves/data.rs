@@ -42,10 +42,12 @@ pub(crate) fn primary(context: &WorkloadContext<'_>, rules: &DataRules) -> Selec
     }
     let may_stay =
         context.may_host(source) && choice.is_none() && !hands_over_for_a_drill(context, source);
-    if may_stay && (is_placed || !context.view.is_unresponsive(source)) {
+    let is_standby = context.is_standby(source);
+    let is_full = is_standby && job_lacks_room(context, source);
+    let may_start = !context.view.is_unresponsive(source) && !is_full;
+    if may_stay && (is_placed || may_start) {
         return start(context, source, Reason::WorkloadChanged);
     }
-    let is_standby = context.is_standby(source);
     match context.view.holds_lease(source) {
         true if is_placed => demote(context, lineage),
         true if is_standby => hand_over(context, source),
@@ -56,6 +58,15 @@ pub(crate) fn primary(context: &WorkloadContext<'_>, rules: &DataRules) -> Selec
             Some(_) | None => fail_over(context, lineage, rules),
         },
     }
+}
+
+/// A job gives its room up when it stops, and its followers need none.
+fn job_lacks_room(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    context.workload.spec.is_job() && !context.has_room(name)
+}
+
+fn waits_for_room() -> Selection {
+    (DesiredShares::new(), Some(reasons::NO_ROOM.to_owned()))
 }
 
 /// A return begins only with a follower that keeps up, so that a failed drill leaves `Placed` true. A drill never shortens the wait for a
@@ -74,7 +85,9 @@ fn hands_over_for_a_drill(context: &WorkloadContext<'_>, source: &MemberName) ->
 
 /// Prefers a member that followers can reach.
 fn first_primary(context: &WorkloadContext<'_>) -> Selection {
-    let callable = ranking::best(context, 1, |name| could_hold_copy(context, name));
+    let callable = ranking::best(context, 1, |name| {
+        could_hold_copy(context, name) && context.has_room(name)
+    });
     match callable.first() {
         Some(name) if context.view.state.removals.of(context.key).next().is_none() => {
             start(context, name, Reason::FirstPlacement)
@@ -97,10 +110,22 @@ fn start(context: &WorkloadContext<'_>, member: &MemberName, reason: Reason) -> 
 fn demote(context: &WorkloadContext<'_>, lineage: &Lineage) -> Selection {
     let (source, successors) = (&lineage.source, successors(context));
     let accepts = accepts_specification(context, source);
-    if accepts == Some(true) && takers(context).iter().any(|(_, copy)| copy.keeps_up()) {
+    let has_taker = takers(context).iter().any(|(_, copy)| copy.keeps_up());
+    let lacks_only_room = !has_taker
+        && copies(context)
+            .iter()
+            .any(|(name, copy)| copy.keeps_up() && is_full_follower(context, name));
+    // A job leaves a member that may not host it at once. It leaves a queue only for free room.
+    let may_wait = lacks_only_room
+        && context.verdicts.excluded.contains_key(source)
+        && !context.verdicts.refusing.contains_key(source);
+    if accepts == Some(true) && (has_taker || may_wait) {
         let wanted = Desired::stop(reason_to_leave(context, source));
         let waits = format!("{source} hands its data over");
         return ([(source.clone(), wanted)].into(), Some(waits));
+    }
+    if accepts != Some(false) && lacks_only_room {
+        return waits_for_room();
     }
     if accepts != Some(false) {
         let waits = format!("its data stays in {source} until a follower has a current copy");
@@ -133,6 +158,10 @@ fn hand_over(context: &WorkloadContext<'_>, source: &MemberName) -> Selection {
     let is_stalled = takers
         .iter()
         .all(|(_, copy)| !copy.is_current && !copy.is_busy);
+    let has_full_follower = followers(context).any(|name| is_full_follower(context, name));
+    if is_stalled && (has_full_follower || job_lacks_room(context, source)) {
+        return waits_for_room();
+    }
     if is_stalled && may_hold_data(context, source) {
         return start(context, source, Reason::WorkloadChanged);
     }
@@ -234,6 +263,9 @@ fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules
     };
     let blocked = blocked_follower(context);
     if let Some(name) = blocked.filter(|_| newest.is_none()) {
+        if is_full_follower(context, name) {
+            return waits_for_room();
+        }
         let waits = format!(
             "{source} {absence}, and {name} has a copy but is cordoned, tainted, silent or full: let it take over"
         );
@@ -302,7 +334,8 @@ pub(crate) fn follower_rows(
     usable.retain(|name| copy_in(context, name).is_some_and(|it| it.is_current));
     // An application may need a commit to become ready, and a commit may need a follower.
     let answers = context.view.is_reported_ready(context.key, primary)
-        || report_of(context, primary).is_some_and(|own| own.commits_wait);
+        || report_of(context, primary).is_some_and(|own| own.commits_wait)
+        || awaits_job(context, primary);
     // Until a new primary answers, the other followers' reports are about its predecessor, which may have the only other whole copy.
     let kept = usable
         .get(..wanted)
@@ -312,7 +345,7 @@ pub(crate) fn follower_rows(
         .filter(|name| !context.view.state.keeps_data_in(context.key, name))
         .filter(|name| {
             forbids_copy(context, name)
-                || context.verdicts.refusing.contains_key(*name)
+                || refuses_copy(context, name)
                 || kept.is_some_and(|kept| !kept.contains(name))
                     && !has_diverged(context, name)
                     && !has_saved_files(context, name)
@@ -332,6 +365,30 @@ pub(crate) fn follower_rows(
         );
     }
     (rows, missing > 0)
+}
+
+/// Whether the primary has created its job, which it does once its mover serves.
+fn awaits_job(context: &WorkloadContext<'_>, primary: &MemberName) -> bool {
+    let report = context
+        .view
+        .soft
+        .reports
+        .and_then(|reports| reports.get(context.key, primary));
+    let epoch = context.placed.get(primary).map(|row| row.epoch);
+    context.workload.spec.is_job()
+        && report.is_some_and(|report| Some(report.epoch) == epoch && report.awaits_job())
+}
+
+/// Whether a follower refuses the workload. A member that a job has left for lack of room keeps its copy.
+fn refuses_copy(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    let report = context
+        .view
+        .soft
+        .reports
+        .and_then(|reports| reports.get(context.key, name));
+    context.verdicts.refusing.contains_key(name)
+        && (!context.workload.spec.is_job()
+            || report.is_some_and(|report| report.phase == PlacementPhase::Refused))
 }
 
 fn moves(context: &WorkloadContext<'_>, desired: &DesiredShares) -> bool {
@@ -385,6 +442,11 @@ fn blocked_follower<'a>(context: &'a WorkloadContext<'_>) -> Option<&'a MemberNa
     let (name, _) =
         living.find(|(name, copy)| context.view.holds_lease(name) && copy.as_of_ms.is_some())?;
     (!can_take_over(context, name)).then_some(name)
+}
+
+/// Whether a follower of a job could take over if it had room.
+fn is_full_follower(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    job_lacks_room(context, name) && context.may_host(name) && !context.view.is_unresponsive(name)
 }
 
 fn can_take_over(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
@@ -499,11 +561,12 @@ fn may_hold_data(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     })
 }
 
-/// Whether a member could start the workload now, and serve its followers.
+/// Whether a member could start the workload now, and serve its followers. A job needs room only when it starts.
 fn could_hold_copy(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     !context.placed.contains_key(name)
         && context.may_host(name)
-        && standby::could_start(context, name)
+        && standby::could_prepare(context, name)
+        && (context.workload.spec.is_job() || context.has_room(name))
         && !context.view.is_unresponsive(name)
         && has_gateway(context, name)
 }

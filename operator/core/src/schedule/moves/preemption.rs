@@ -153,7 +153,7 @@ impl Offers {
         let Some(workload) = state.workloads.get(key) else {
             return offers;
         };
-        let asked = workload.spec.pods().added(None, &workload.spec.counts());
+        let asked = workload.pods().added(None, &workload.spec.counts());
         let others = preemptible.below(key, workload.spec.priority);
         for other in others.take(MOST_ASKED).filter(|it| !taken.contains(*it)) {
             let Some(workload) = state.workloads.get(other) else {

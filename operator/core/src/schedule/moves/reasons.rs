@@ -7,6 +7,9 @@ use crate::{
     state::Lease,
 };
 
+/// The status message of a workload that only lacks room.
+pub(crate) const NO_ROOM: &str = "no member that may host it has room for it";
+
 /// Why a host may no longer run the workload.
 pub(crate) fn for_leaving(context: &WorkloadContext<'_>, name: &MemberName) -> Reason {
     let member = name.clone();
@@ -107,7 +110,7 @@ pub(crate) fn no_host(context: &WorkloadContext<'_>) -> String {
         return format!("{name} has room for it, but {cause}");
     }
     if verdicts.passed() > verdicts.refusing.len() {
-        return "no member that may host it has room for it".to_owned();
+        return NO_ROOM.to_owned();
     }
     match view.state.members.len() + verdicts.refusing.len() - verdicts.passed() {
         0 => "the federation has no members".to_owned(),

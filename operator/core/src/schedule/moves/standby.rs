@@ -111,7 +111,12 @@ pub(crate) fn best_apart(
 }
 
 /// Whether a member without a placement could start the workload now.
-pub(crate) fn could_start(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+fn could_start(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
+    could_prepare(context, name) && context.has_room(name)
+}
+
+/// Whether a member without a placement could create the workload's objects now.
+pub(crate) fn could_prepare(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
     let is_removing = context.view.state.removals.get(context.key, name).is_some();
-    context.view.is_available(name) && !is_removing && context.has_room(name)
+    context.view.is_available(name) && !is_removing
 }

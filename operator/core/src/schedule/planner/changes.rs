@@ -143,9 +143,10 @@ impl Planner {
             previous.observations = soft.observations.clone();
         }
         if let (Some(before), Some(now)) = (&previous.reports, soft.reports) {
-            // Only surges, drains and copies of data wait for reports.
+            // Only surges, drains, jobs and copies of data wait for reports.
             let waiting = now.changed_since(before).filter(|key| {
                 self.surges.has(key)
+                    || self.jobs.has(key)
                     || state.lineage(key).is_some()
                     || self
                         .drained

@@ -2,19 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use super::{Planner, set_membership};
+use super::{Planner, queue::Ticket, set_membership};
 use crate::{
     command::PlacementChange,
     id::{MemberName, WorkloadKey},
     schedule::{
         context::{WorkloadContext, findings, view::PlanView},
-        eligible::diagnosis::Diagnosis,
+        eligible::diagnosis::{Diagnosis, QUEUED_AT},
         history::observations::WorkloadObservations,
         moves::{
             data,
             desired::{self, DesiredShares},
-            modes,
+            jobs, modes,
             preemption::Offers,
+            reasons::NO_ROOM,
             standby,
             surge::SurgeBudget,
         },
@@ -45,12 +46,13 @@ struct Decision {
 }
 
 impl Planner {
-    /// The rows for one workload, after the rows that preempt other workloads for it. `None` if it was removed.
+    /// The rows for one workload, after the rows that preempt other workloads for it. `None` if it was removed. A job in the queue has a `ticket`.
     pub(super) fn plan_workload(
         &mut self,
         key: &WorkloadKey,
         soft: &SoftState<'_>,
         budget: &mut SurgeBudget,
+        ticket: Option<&Ticket>,
     ) -> Option<Vec<PlacementChange>> {
         let mut decision = self.decide(key, soft, *budget)?;
         if self.preempted.contains(key) {
@@ -61,11 +63,39 @@ impl Planner {
             && let Some(better) = self.preempt(key, soft, &decision, *budget)
         {
             decision = better;
+        } else if let Some(ticket) = ticket
+            && decision.diagnosis.unplaced.as_deref() == Some(NO_ROOM)
+        {
+            decision = self.enqueue(key, soft, decision, ticket);
         }
         *budget = decision.budget;
         self.record(key, &decision);
         decision.preemptions.append(&mut decision.changes);
         Some(decision.preemptions)
+    }
+
+    /// Places a job without room in a member's Kueue, or else notes its position.
+    fn enqueue(
+        &mut self,
+        key: &WorkloadKey,
+        soft: &SoftState<'_>,
+        mut plain: Decision,
+        ticket: &Ticket,
+    ) -> Decision {
+        let queues = self.host_queues(key, ticket);
+        if !queues.is_empty() {
+            self.rooms.lend(queues);
+            let attempt = self.decide(key, soft, plain.budget);
+            self.rooms.take_back();
+            if let Some(queued) = attempt.filter(|decision| decision.gained > plain.gained) {
+                return queued;
+            }
+        }
+        let position = ticket.ahead + 1;
+        plain.diagnosis.unplaced = Some(format!(
+            "{QUEUED_AT} {position} among its owner's jobs: {NO_ROOM}"
+        ));
+        plain
     }
 
     fn decide(
@@ -90,12 +120,13 @@ impl Planner {
         context.shortlist = ranking::shortlist(&context);
 
         let mode = context.rules().mode;
-        let (desired, unplaced) = match (mode, &workload.spec.data) {
+        let selection = match (mode, &workload.spec.data) {
             (Mode::Divided, _) => modes::divided(&context, &mut budget),
             (Mode::Duplicated, _) => modes::duplicated(&context),
             (Mode::Single, None) => modes::single(&context),
             (Mode::Single, Some(rules)) => data::primary(&context, rules),
         };
+        let (desired, unplaced) = jobs::restart_cleanly(&context, selection);
         let (standbys, lacks_standby) = match workload.spec.data {
             Some(_) => data::follower_rows(&context, &desired),
             None => standby::rows(&context, &desired),
@@ -130,6 +161,7 @@ impl Planner {
                 missing_endpoint,
                 unplaced,
                 wanted: soft.observations.wanted(key),
+                complete: workload.is_complete_job(),
                 generation: workload.generation,
             },
             changes,
@@ -144,7 +176,13 @@ impl Planner {
         plain: &Decision,
         budget: SurgeBudget,
     ) -> Option<Decision> {
-        let offers = Offers::to(key, &self.state, &self.preemptible, &self.preempted);
+        // The queue comes last, so the workloads of lower priority may have rows in this plan already.
+        let with_rows = self
+            .jobs
+            .is_waiting(key)
+            .then(|| &self.preempted | &self.pending);
+        let taken = with_rows.as_ref().unwrap_or(&self.preempted);
+        let offers = Offers::to(key, &self.state, &self.preemptible, taken);
         if offers.pods() == 0 {
             return None;
         }

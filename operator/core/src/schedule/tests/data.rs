@@ -67,7 +67,7 @@ impl Federation {
     }
 
     /// Runs ledger rules that number their own entries.
-    fn in_ledger(&mut self, rules: impl FnOnce(&mut State)) {
+    pub(super) fn in_ledger(&mut self, rules: impl FnOnce(&mut State)) {
         self.state.index = self.index;
         rules(&mut self.state);
         self.index = self.state.index;
@@ -80,7 +80,7 @@ impl Federation {
         self.in_ledger(|state| state.suppose_put(home, &key(), &spec).unwrap());
     }
 
-    fn lose_and_fence(&mut self, name: &str) {
+    pub(super) fn lose_and_fence(&mut self, name: &str) {
         self.in_ledger(|state| state.suppose_lost(&[name.parse().unwrap()].into()));
     }
 

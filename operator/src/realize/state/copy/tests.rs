@@ -11,6 +11,7 @@ fn target(driver: DataDriver, role: Role) -> Target {
         selector: String::new(),
         max_loss: Duration::from_secs(30),
         quorum: None,
+        completed: 0,
     }
 }
 
