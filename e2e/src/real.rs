@@ -178,14 +178,7 @@ impl RealFleet {
         let archive = self.work.path().join("program.tar");
         image.write(&archive)?;
         for machine in &self.machines {
-            let import = [
-                "ctr",
-                "--namespace=k8s.io",
-                "images",
-                "import",
-                &archive.to_string_lossy(),
-            ];
-            machine.on_node(&import).await?;
+            machine.import_image(&archive).await?;
         }
         Ok(())
     }

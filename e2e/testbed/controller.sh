@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Builds a controller of another project from its Go module, unless OUT has it already:
 #
-#   OUT/controller   the program
-#   OUT/crds.yaml    its CRDs, for `kubectl apply --server-side -f`
+#   OUT/controller      the program
+#   OUT/crds.yaml       its CRDs, for `kubectl apply --server-side -f`
+#   OUT/webhooks.yaml   its webhook configurations, if it has any
 #
-# Usage: controller.sh NAME OUT, where NAME is `flux`. Needs Go and a Go module proxy.
+# Usage: controller.sh NAME OUT, where NAME is `flux`, `kueue` or `jobset`. Needs Go and a Go module proxy.
 set -euo pipefail
 shopt -s inherit_errexit
 
@@ -41,7 +42,23 @@ flux() {
   compile "$kustomize" .
 }
 
-[[ $# = 2 && $1 = flux ]] || fail "usage: $0 flux OUT"
+kueue() {
+  local sources
+  sources=$(download sigs.k8s.io/kueue@v0.19.2 h1:mPNzr37u0nwI7ikST5QQl5gg6EgtYOAvC9ZbTgywdN8=)
+  cat "$sources"/config/components/crd/bases/*.yaml >"$out/crds.yaml"
+  cat "$sources/config/components/webhook/manifests.yaml" >"$out/webhooks.yaml"
+  compile "$sources" ./cmd/kueue
+}
+
+jobset() {
+  local sources
+  sources=$(download sigs.k8s.io/jobset@v0.12.0 h1:YYPuV0px8Ongq/RXmJg6V0w2UC67aiR+rCMD06vhQQQ=)
+  cat "$sources"/config/components/crd/bases/*.yaml >"$out/crds.yaml"
+  cat "$sources/config/components/webhook/manifests.yaml" >"$out/webhooks.yaml"
+  compile "$sources" .
+}
+
+[[ $# = 2 && $1 =~ ^(flux|kueue|jobset)$ ]] || fail "usage: $0 flux|kueue|jobset OUT"
 mkdir -p "$2"
 out=$(realpath "$2")
 # Tests run in several processes.

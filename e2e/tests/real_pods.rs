@@ -8,6 +8,8 @@ mod gateways;
 mod logs;
 #[path = "real_pods/ticks.rs"]
 mod ticks;
+#[path = "real_pods/training.rs"]
+mod training;
 
 use std::{
     collections::BTreeSet,

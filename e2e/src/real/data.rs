@@ -5,6 +5,7 @@
 
 pub mod accidents;
 pub mod gray;
+mod kueue;
 mod latency;
 pub mod lossless;
 pub mod managed;
@@ -14,6 +15,8 @@ mod setup;
 pub mod shop;
 pub mod snapshots;
 pub mod source;
+mod steps;
+pub mod training;
 mod writes;
 
 use std::{

@@ -120,6 +120,13 @@ impl Machine {
         output_of(&format!("{arguments:?} on {}", self.name), &mut command, "").await
     }
 
+    /// Gives the node the image in this archive.
+    pub(super) async fn import_image(&self, archive: &Path) -> Result<()> {
+        let archive = archive.to_string_lossy();
+        let import = ["ctr", "--namespace=k8s.io", "images", "import", &archive];
+        self.on_node(&import).await.map(drop)
+    }
+
     /// Does the job of a cloud's controller: gives a Service of type `LoadBalancer` this machine's address.
     pub async fn assign_load_balancer(&self, namespace: &str, service: &str) -> Result<()> {
         let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": self.address()}]}}});

@@ -11,6 +11,7 @@
 //	pod write KIND ADDR  writes "files" or "rows" twenty times a second, and prints each acknowledged write
 //	pod list KIND ADDR   prints the ids of the stored writes
 //	pod shop DB FILES    answers on port 8080 as the web tier of examples/shop, with the stores at these two addresses
+//	pod train DIR STEPS  counts steps, and resumes from the checkpoint in DIR
 //
 // Instead of KIND ADDR, write and list also take "shop URL DNS": a store of the web tier, whose name the server DNS resolves.
 package main
@@ -27,6 +28,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -35,7 +37,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		log.Fatal("usage: pod pause|serve|count|tick|lines|get|load|files|write|list|shop [ARGUMENTS]")
+		log.Fatal("usage: pod pause|serve|count|tick|lines|get|load|files|write|list|shop|train [ARGUMENTS]")
 	}
 	switch os.Args[1] {
 	case "pause":
@@ -64,6 +66,12 @@ func main() {
 		list(chosenStore(os.Args[2:]))
 	case "shop":
 		serveShop(os.Args[2], os.Args[3])
+	case "train":
+		steps, err := strconv.Atoi(os.Args[3])
+		if err != nil {
+			log.Fatal(err)
+		}
+		train(os.Args[2], steps)
 	default:
 		log.Fatalf("unknown job %q", os.Args[1])
 	}
