@@ -9,6 +9,7 @@ use crate::{
     level::Level,
     mutation::{Mutation, is_on},
     reason::Reason,
+    report::QUEUED,
     workload::Mode,
 };
 
@@ -225,14 +226,20 @@ impl State {
     }
 
     /// Remembers the member of a row that takes a share away because it was refused there or not kept ready.
+    /// A job that loses its host for another reason may return to the queues that it has left.
     fn avoid(&mut self, row: &PlacementChange) {
-        let workload = self.workloads.get_mut(&row.workload);
-        if let (
-            Some(workload),
-            Reason::MemberRefused { message, .. } | Reason::MemberUnready { message, .. },
-        ) = (workload, row.reason.clone().bounded())
+        let is_placed = self.placements.get(&row.workload, &row.member).is_some();
+        let Some(workload) = self.workloads.get_mut(&row.workload) else {
+            return;
+        };
+        if let Reason::MemberRefused { message, .. } | Reason::MemberUnready { message, .. } =
+            row.reason.clone().bounded()
         {
             workload.avoided.insert(row.member.clone(), message);
+        } else if is_placed && workload.spec.is_job() {
+            workload
+                .avoided
+                .retain(|_, message| !message.contains(QUEUED));
         }
     }
 

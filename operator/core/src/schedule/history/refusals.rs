@@ -6,7 +6,7 @@
 //! - A member that only has the objects ready (`failover.standby`) refuses them likewise, and another one takes its place.
 //! - That member is avoided (`Workload::avoided`, in the ledger) until the workload is edited or [`AVOIDED_FOR`] is over.
 //! - What runs also stays where an override is for that member: others do not have the mistake that may be in it.
-//! - A job that waits in its host's Kueue leaves in the same way.
+//! - A job that waits in its host's Kueue leaves in the same way. It avoids that member only until it runs elsewhere.
 //! - A share that no member takes stays where it is.
 
 use std::{collections::BTreeMap, time::Duration};
@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     id::{Generation, MemberName, WorkloadKey},
-    report::PlacementReport,
+    report::{PlacementReport, QUEUED},
     state::Workload,
 };
 
@@ -81,11 +81,22 @@ impl Refusals {
             }
         }
         for (key, member, since) in rows(&self.avoided) {
-            if input.now.saturating_sub(*since) >= AVOIDED_FOR {
+            if input.now.saturating_sub(*since) >= AVOIDED_FOR || has_left_queue(input, key, member)
+            {
                 observations.of_mut(key).forgive(member);
             }
         }
     }
+}
+
+/// Whether a job has left the queue of `member`, and runs elsewhere.
+fn has_left_queue(input: &ObserverInput<'_>, key: &WorkloadKey, member: &MemberName) -> bool {
+    input.state.workloads.get(key).is_some_and(|workload| {
+        let mut hosts = input.state.placements.of(key);
+        let message = workload.avoided.get(member);
+        message.is_some_and(|message| message.contains(QUEUED))
+            && hosts.any(|(host, _)| input.is_ready(key, workload, host))
+    })
 }
 
 /// Whether the share can leave without an outage. An edit that every host would refuse must not remove the running generation. Neither must

@@ -302,6 +302,13 @@ fn an_evicted_job_moves_with_its_data_and_leaves_a_copy() {
     assert!(federation.at(62).starts_with("beta-1 1 "));
     federation.come(&key(TUNE), "beta-1", PlacementPhase::Ready);
     assert_eq!(federation.at(63), "");
+
+    // The member that evicted it takes it back after a loss.
+    federation.report_copy("acme-1", NOW_MS);
+    federation.free_gpus("acme-1", 1);
+    federation.lose_and_fence("beta-1");
+    assert!(federation.at(64).starts_with("beta-1 - "));
+    assert!(federation.at(65).starts_with("acme-1 1 "));
 }
 
 #[test]
