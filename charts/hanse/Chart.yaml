@@ -33,6 +33,16 @@ annotations:
       name: federations.hanse.dev
       displayName: Federation
       description: The quorum as seen from this cluster.
+    - kind: FederationRules
+      version: v1alpha1
+      name: federationrules.hanse.dev
+      displayName: Federation rules
+      description: An owner's vote for the trusted issuers of attestations, and for the demands on the hosts of guests.
+    - kind: FederatedQuota
+      version: v1alpha1
+      name: federatedquotas.hanse.dev
+      displayName: Federated quota
+      description: The limits of a namespace over all members.
     - kind: Inspection
       version: v1alpha1
       name: inspections.hanse.dev

@@ -38,6 +38,8 @@ pub const SYNCED: &str = "Synced";
 pub const DESCRIPTION_REJECTED: &str = "DescriptionRejected";
 /// Reason of [`SYNCED`] on a `Member`: the ledger rejected its revocation.
 pub const REVOCATION_REJECTED: &str = "RevocationRejected";
+/// Federation rules: no attestation of this member expires soon.
+pub const ATTESTED: &str = "Attested";
 /// Hosting policy: the grants are recorded in the ledger.
 pub const PUBLISHED: &str = "Published";
 /// Hosting policy: no grant leaves a limit open.

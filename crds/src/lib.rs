@@ -7,6 +7,8 @@
 //! | [`policy`] | [`HostingPolicy`] | cluster | the owner of the cluster that hosts |
 //! | [`federation`] | [`Federation`] | cluster, one | the operator |
 //! | [`inspection`] | [`Inspection`] | namespaced | the plugin |
+//! | [`rules`] | [`FederationRules`] | cluster, one | each voting owner |
+//! | [`quota`] | [`FederatedQuota`] | namespaced | the tenant's administrator |
 //!
 //! Beside the kinds: [`condition`] (what every status has in common), [`names`] (labels, annotations and other fixed names
 //! the operator and the CLI agree on) and [`manifest`] (the definitions as YAML, as committed in `manifests/`).
@@ -34,6 +36,8 @@ pub mod member;
 pub mod names;
 pub mod policy;
 pub mod question;
+pub mod quota;
+pub mod rules;
 mod schema;
 pub mod workload;
 
@@ -51,6 +55,8 @@ pub use policy::{
     HostingPolicyStatus, PodSecurity, Visibility,
 };
 pub use question::{Loss, Question};
+pub use quota::{FederatedQuota, FederatedQuotaSpec, FederatedQuotaStatus};
+pub use rules::{FederationRules, FederationRulesSpec, FederationRulesStatus, Issuer};
 pub use workload::{
     Adopt, Conflicts, CopyState, CopyStatus, DataCommit, DataConsistency, DataDriver, DataKeep,
     DataRejoin, DataRules, DataStatus, Division, Exclusion, FailbackRules, FailedProbe,

@@ -14,7 +14,8 @@ use kube::CustomResourceExt;
 use serde_yaml::Value;
 
 use crate::{
-    FederatedWorkload, Federation, HostingPolicy, Inspection, Member, schema::MAX_SAFE_INTEGER,
+    FederatedQuota, FederatedWorkload, Federation, FederationRules, HostingPolicy, Inspection,
+    Member, schema::MAX_SAFE_INTEGER,
 };
 
 /// The first line of every definition: a warning against editing it by hand.
@@ -39,6 +40,8 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         HostingPolicy::crd(),
         Federation::crd(),
         Inspection::crd(),
+        FederationRules::crd(),
+        FederatedQuota::crd(),
     ]
     .into_iter()
     .map(as_installed)

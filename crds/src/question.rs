@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::FailureDomain;
 
-/// A question. It changes nothing.
+/// A question. Only [`Submit`](Self::Submit) changes anything.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Question {
@@ -33,6 +33,32 @@ pub enum Question {
         /// The workload, with its name, namespace and spec.
         workload: serde_json::Value,
     },
+    /// The members that would host a namespace.
+    Offers {
+        /// The namespace.
+        namespace: String,
+    },
+    /// The federation's rules, the attestations of all members, and this owner's quotas.
+    Standards {},
+    /// The usage of a month.
+    Usage {
+        /// The month, such as `2026-11`.
+        month: String,
+        /// Whether it is about this owner's guests.
+        hosted: bool,
+    },
+    /// A signed report of the members that hold a part of a workload.
+    Report {
+        /// Namespace of the workload.
+        namespace: String,
+        /// Name of the workload.
+        name: String,
+    },
+    /// Hands an attestation to the ledger.
+    Submit {
+        /// The DSSE envelope.
+        envelope: String,
+    },
     /// The effect of hypothetical changes.
     Simulate {
         /// Failure domains to treat as lost.
@@ -47,9 +73,18 @@ impl Question {
     #[must_use]
     pub fn is_for_viewers(&self) -> bool {
         match self {
-            Self::Explain { .. } | Self::History { .. } | Self::Outages {} => true,
+            Self::Explain { .. }
+            | Self::History { .. }
+            | Self::Outages {}
+            | Self::Offers { .. }
+            | Self::Standards {}
+            | Self::Usage { .. } => true,
             Self::Simulate { objects, .. } => objects.is_empty(),
-            Self::Check {} | Self::Drain {} | Self::Diff { .. } => false,
+            Self::Check {}
+            | Self::Drain {}
+            | Self::Diff { .. }
+            | Self::Report { .. }
+            | Self::Submit { .. } => false,
         }
     }
 }

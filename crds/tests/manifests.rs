@@ -78,6 +78,8 @@ fn the_stream_holds_every_definition_once_in_a_fixed_order() {
         "hostingpolicies",
         "federations",
         "inspections",
+        "federationrules",
+        "federatedquotas",
     ]
     .map(|plural| format!("{plural}.hanse.dev"));
     assert_eq!(names, expected);

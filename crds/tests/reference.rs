@@ -33,9 +33,15 @@ const SOURCES: [&str; 6] = [
     "charts/hanse/templates",
 ];
 
-/// Names after `hanse.dev/` that are no label or annotation: the API version, a finalizer, the placeholder of a sealed value, and a
-/// property of a `ClusterProfile`.
-const NOT_KEYS: [&str; 4] = ["v1alpha1", "placements", "sealed", "scheduling"];
+/// Names after `hanse.dev/` that are no label or annotation: the API version, a finalizer, the placeholder of a sealed value, a
+/// property of a `ClusterProfile`, and the predicate type of an attestation.
+const NOT_KEYS: [&str; 5] = [
+    "v1alpha1",
+    "placements",
+    "sealed",
+    "scheduling",
+    "attestation",
+];
 
 /// The text of `docs/api.md` after [`KEYS_HEADING`].
 fn keys_section() -> &'static str {

@@ -311,7 +311,9 @@ async fn a_release_is_installed_upgraded_and_uninstalled_and_users_objects_are_k
     assert_eq!(
         first_words(&before),
         [
+            "federatedquotas.hanse.dev",
             "federatedworkloads.hanse.dev",
+            "federationrules.hanse.dev",
             "federations.hanse.dev",
             "hostingpolicies.hanse.dev",
             "inspections.hanse.dev",

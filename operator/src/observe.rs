@@ -5,6 +5,8 @@
 //! | [`workloads`] | keeps this owner's `FederatedWorkload`s and the ledger equal: `PutWorkload`, `RemoveWorkload`, `ShareKey` |
 //! | [`member`] | publishes this member's description, grants, kinds and capacity |
 //! | [`rejoins`] | has diverged copies of data follow again: `DecideData` |
+//! | [`standards`] | publishes this cluster's vote for the federation's rules and its quotas, and writes their status |
+//! | [`usage`] | meters the guests: `ReportUsage` |
 //! | [`requests`] | carries out votes, revocations, invitations and other requests, and answers the CLI's questions |
 //!
 //! Each module compares the API server's objects with the ledger and proposes the difference; none keeps events.
@@ -47,6 +49,8 @@ pub(crate) mod member;
 mod problems;
 mod rejoins;
 mod requests;
+mod standards;
+mod usage;
 mod workloads;
 
 pub(crate) use member::hosting_policy;
@@ -136,6 +140,12 @@ pub async fn run(
             &local.workloads
         ))),
         stop.run_until_cancelled(Box::pin(rejoins::run(uplink))),
+        Box::pin(standards::run(cluster, uplink, stop)),
+        stop.run_until_cancelled(Box::pin(usage::run(
+            cluster,
+            uplink,
+            terms.grants().subscribe()
+        ))),
         definitions.keep(&cluster.client, stop),
         Box::pin(workloads::run(
             cluster,

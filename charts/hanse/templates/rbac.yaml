@@ -12,7 +12,7 @@ rules:
     verbs: [get, list, watch, create, update, patch, delete]
   # Only the owner of this cluster writes these. The operator reads them.
   - apiGroups: [hanse.dev]
-    resources: [hostingpolicies]
+    resources: [hostingpolicies, federationrules, federatedquotas]
     verbs: [get, list, watch]
   # The policy of the value `hostingPolicy`. Without grants in that value, the operator can only delete it.
   - apiGroups: [hanse.dev]
@@ -24,7 +24,14 @@ rules:
     resources: [inspections]
     verbs: [list, watch, delete]
   - apiGroups: [hanse.dev]
-    resources: [federatedworkloads/status, members/status, federations/status, hostingpolicies/status, inspections/status]
+    resources:
+      - federatedquotas/status
+      - federatedworkloads/status
+      - federationrules/status
+      - federations/status
+      - hostingpolicies/status
+      - inspections/status
+      - members/status
     verbs: [get, update, patch]
   - apiGroups: [hanse.dev]
     resources: [federatedworkloads/finalizers]

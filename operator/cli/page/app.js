@@ -7,6 +7,7 @@ import { attachLogs } from "./logs.js";
 import { membersView } from "./members.js";
 import { overallSafety, overviewView } from "./overview.js";
 import { SAFETY_LABELS, changed, duration, href, safetyStatus, status } from "./parts.js";
+import { standardsView } from "./standards.js";
 import { drawNow, follow, store } from "./store.js";
 import { whatIfView } from "./what-if.js";
 import { workloadView } from "./workload.js";
@@ -19,6 +20,7 @@ const SECTIONS = [
   { id: "members", label: "Members" },
   { id: "failovers", label: "Failovers" },
   { id: "what-if", label: "What if" },
+  { id: "standards", label: "Standards" },
 ];
 
 const root = /** @type {HTMLElement} */ (document.getElementById("app"));
@@ -40,6 +42,8 @@ function view(snapshot, route) {
       return failoversView(snapshot);
     case "what-if":
       return whatIfView(snapshot, route);
+    case "standards":
+      return standardsView();
     default:
       return overviewView(snapshot, route);
   }

@@ -98,6 +98,26 @@ interface Outage {
   data: { workload: string; loss: string }[];
 }
 
+interface Attestation { member: string; issuer: string; claims: Record<string, string>; notAfterMs: number }
+
+interface Standards {
+  revision: number | null;
+  ballots: { revision: number; supporters: string[] }[];
+  attestations: Attestation[];
+  quotas: { namespace: string; hard: Record<string, string>; used: Record<string, string> }[];
+}
+
+interface UsageLine {
+  tenant: string;
+  namespace: string;
+  member: string;
+  resource: string;
+  metered: number;
+  ceiling: number | null;
+  cost: number;
+  check: string;
+}
+
 interface Move { member: string; from: string | null; to: string | null }
 
 interface Decision extends Move { timeMs: number; reason: string; isFailover: boolean; leader: string }

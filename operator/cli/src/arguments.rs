@@ -5,17 +5,17 @@ use hanse_crds::names::DEFAULT_NAMESPACE;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::{
-    audit, backup, check, completion, connect, cordon, dashboard, data, diff, drain, drill,
-    explain, failure::Failure, federate, history, invite, logs, members, outages, output::Streams,
-    pods, rebalance, recover, restart, restore, revoke, rollout, rotate_key, simulate, status,
-    vote, wrap,
+    attest, audit, backup, check, completion, connect, cordon, dashboard, data, diff, drain, drill,
+    explain, failure::Failure, federate, history, invite, logs, members, offers, outages,
+    output::Streams, pods, rebalance, recover, restart, restore, revoke, rollout, rotate_key,
+    simulate, status, usage, vote, wrap,
 };
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, \
                           130 interrupted.";
 
 /// The commands under each heading of the help.
-const GROUPS: [(&str, &[&str]); 6] = [
+const GROUPS: [(&str, &[&str]); 7] = [
     (
         "Set up",
         &["check", "invite", "federate", "wrap", "completion"],
@@ -62,6 +62,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "readmit",
         ],
     ),
+    ("Standards and usage", &["offers", "usage", "attest"]),
     ("The ledger", &["audit", "backup", "restore", "recover"]),
 ];
 
@@ -120,6 +121,9 @@ enum Command {
     Simulate(simulate::Simulate),
     Diff(diff::Diff),
     Audit(audit::Audit),
+    Attest(attest::Attest),
+    Offers(offers::Offers),
+    Usage(usage::Usage),
     Wrap(wrap::Wrap),
     Federate(federate::Federate),
     Rollout(rollout::Rollout),
@@ -157,7 +161,10 @@ impl Arguments {
         }
         let connect = async || connect::client(&self.connection).await;
         if let Command::Audit(audit) = &self.command {
-            return audit::run(connect, audit, streams).await;
+            return audit::run(connect, namespace, audit, streams).await;
+        }
+        if let Command::Attest(asked) = &self.command {
+            return attest::run(connect, asked, streams).await;
         }
         let client = connect().await?;
         let of_operator = namespace.unwrap_or(DEFAULT_NAMESPACE);
@@ -184,7 +191,14 @@ impl Arguments {
             }
             Command::Rollout(asked) => rollout::run(client, usual, &asked, streams).await,
             Command::Restart(asked) => restart::run(client, usual, &asked, streams).await,
-            Command::Audit(audit) => audit::run(async || Ok(client), &audit, streams).await,
+            Command::Audit(audit) => {
+                audit::run(async || Ok(client), namespace, &audit, streams).await
+            }
+            Command::Attest(asked) => attest::run(async || Ok(client), &asked, streams).await,
+            Command::Offers(asked) => {
+                offers::run(client, namespace.unwrap_or(&of_context), &asked, streams).await
+            }
+            Command::Usage(asked) => usage::run(client, namespace, &asked, streams).await,
             Command::Invite(invite) => invite::run(client, of_operator, &invite, streams).await,
             Command::Cordon(cordon) => cordon::cordon(client, &cordon, streams).await,
             Command::Uncordon(uncordon) => cordon::uncordon(client, &uncordon, streams).await,

@@ -1,5 +1,7 @@
 //! `kubectl hanse audit verify`: whether most voters signed the ledger, by their signatures and not by anybody's word.
 
+mod report;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
@@ -7,6 +9,7 @@ use std::{
 
 use clap::{Args, Subcommand};
 use hanse_core::{
+    audit_report::AuditReport,
     backup::{Backup, BackupError},
     checkpoint::SignedCheckpoint,
     id::PublicKey,
@@ -18,7 +21,7 @@ use kube::{Client, ResourceExt as _};
 
 use crate::{encryption, failure::Failure, federation, file, output::Streams, prose};
 
-/// Audit the signed checkpoints of the ledger.
+/// Get and verify signed reports and checkpoints of the ledger.
 #[derive(Debug, Args)]
 pub(crate) struct Audit {
     #[command(subcommand)]
@@ -27,35 +30,63 @@ pub(crate) struct Audit {
 
 #[derive(Debug, Subcommand)]
 enum Action {
+    Report(report::Report),
     Verify(Verify),
 }
 
 /// Verify the voters' signatures, and that the ledger does not contradict them.
 ///
 /// Without a file it checks the newest checkpoint that this cluster has. With a backup of the ledger it checks that file offline.
+/// With a report and --checkpoint it checks the report offline, and prints it.
 /// With a saved checkpoint it checks that this cluster's ledger does not contradict it. To save a checkpoint:
 ///
 ///     kubectl get federation hanse -o jsonpath='{.status.checkpoint.evidence}' > kept.json
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 struct Verify {
-    /// A backup or a saved checkpoint; `-` for standard input.
+    /// A backup, a report or a saved checkpoint; `-` for standard input.
     file: Option<PathBuf>,
     /// File with the private key, if the backup is encrypted.
     #[arg(short, long, value_name = "FILE", requires = "file")]
     identity: Option<PathBuf>,
+    /// A saved checkpoint that you trust. Its voters, or their successors, must have signed the report.
+    #[arg(long, value_name = "FILE", requires = "file")]
+    checkpoint: Option<PathBuf>,
+    /// Fail if the report has a finding.
+    #[arg(long, requires = "checkpoint")]
+    strict: bool,
 }
 
 /// Checks and writes who signed. `connect` is called only if a cluster is asked.
 pub(crate) async fn run(
     connect: impl AsyncFnOnce() -> Result<Client, Failure>,
+    namespace: Option<&str>,
     audit: &Audit,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let Action::Verify(Verify { file, identity }) = &audit.action;
+    let Verify {
+        file,
+        identity,
+        checkpoint,
+        strict,
+    } = match &audit.action {
+        Action::Report(asked) => {
+            return report::run(connect().await?, namespace, asked, streams).await;
+        }
+        Action::Verify(verify) => verify,
+    };
     let kept = match file {
         None => None,
         Some(path) => match read(path, identity.as_deref())? {
+            Kept::Report(found) => {
+                return report::verify(&found, checkpoint.as_deref(), *strict, streams);
+            }
+            _ if checkpoint.is_some() => {
+                return Err(file::unreadable(
+                    path,
+                    &"it is no report, and --checkpoint is for reports",
+                ));
+            }
             Kept::Backup(backup) => return streams.answer_line(&of_backup(&backup)?),
             Kept::Checkpoint(kept) => Some(kept),
         },
@@ -71,6 +102,7 @@ pub(crate) async fn run(
 enum Kept {
     Backup(Box<Backup>),
     Checkpoint(Box<SignedCheckpoint>),
+    Report(Box<AuditReport>),
 }
 
 fn read(path: &Path, identity: Option<&Path>) -> Result<Kept, Failure> {
@@ -80,7 +112,8 @@ fn read(path: &Path, identity: Option<&Path>) -> Result<Kept, Failure> {
         Ok(backup) => Ok(Kept::Backup(Box::new(backup))),
         Err(BackupError::NotABackup) => serde_json::from_slice(&bytes)
             .map(Kept::Checkpoint)
-            .map_err(|_| unreadable(&"it is neither a backup nor a checkpoint")),
+            .or_else(|_| report::parse(&bytes).map(Kept::Report))
+            .map_err(|_| unreadable(&"it is neither a backup, a report nor a checkpoint")),
         Err(error) => Err(unreadable(&error)),
     }
 }

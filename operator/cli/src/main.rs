@@ -15,7 +15,8 @@
 //!                           cordon, uncordon   spec ──► operator ──► condition
 //!                           drain    the same, then ConfigMap ──► operator ──► leader ──► progress
 //!                           diff     objects ──► differences ──► text, JSON or YAML  (pure after the reading)
-//!                           explain, history, simulate   ConfigMap ──► operator ──► leader ──► text, JSON or YAML
+//!                           explain, history, simulate, offers, usage, attest submit, audit report
+//!                                    ConfigMap ──► operator ──► leader ──► text, JSON or YAML
 //!                           pods, logs, events   Inspection ──► operator ──► leader ──► host ──► encrypted response
 //!                           dashboard   watches, and the questions above ──► a web page on loopback
 //!           └─► wrap        files ──► FederatedWorkload                              (asks no cluster)
@@ -33,6 +34,7 @@ use std::process::ExitCode;
 use clap::Parser;
 
 mod arguments;
+mod attest;
 mod audit;
 mod backup;
 mod check;
@@ -58,6 +60,7 @@ mod inspect;
 mod invite;
 mod logs;
 mod members;
+mod offers;
 mod outages;
 mod output;
 mod parsers;
@@ -77,6 +80,7 @@ mod status;
 mod table;
 #[cfg(test)]
 mod testing;
+mod usage;
 mod vote;
 mod votes;
 mod wrap;

@@ -36,11 +36,12 @@ pub use ledger::{
 };
 pub use liveness::{active, election, fence, lease, suspicion};
 pub use model::{
-    capacity, data, description, domain, exported, grant, health, isolation, jurisdiction, price,
-    reason, report, rights, rollout, selector, source, traffic, workload, zone,
+    attestation, capacity, data, description, domain, exported, grant, health, isolation,
+    jurisdiction, price, reason, report, rights, rollout, selector, source, traffic, usage,
+    workload, zone,
 };
-pub use proof::{backup, checkpoint, known_owners, statement};
-pub use query::{checkup, inquiry, inspection, trial};
+pub use proof::{audit_report, backup, checkpoint, evidence, known_owners, statement};
+pub use query::{checkup, inquiry, inspection, offers, trial};
 
 /// The levels of the ledger's language.
 pub mod level {

@@ -1,5 +1,6 @@
 //! The declarations of owners and the reports of hosts, with the rules that need no ledger.
 
+pub mod attestation;
 pub mod capacity;
 pub mod data;
 pub mod description;
@@ -17,5 +18,6 @@ pub mod rollout;
 pub mod selector;
 pub mod source;
 pub mod traffic;
+pub mod usage;
 pub mod workload;
 pub mod zone;

@@ -3,4 +3,5 @@
 pub mod checkup;
 pub mod inquiry;
 pub mod inspection;
+pub mod offers;
 pub mod trial;

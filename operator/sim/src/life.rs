@@ -120,6 +120,12 @@ impl SimulatedMember {
                 adversary::run(self, ledger.clone())
             );
             while self.scene.with(|seen| seen.calm) {
+                let orders = self
+                    .scene
+                    .with(|seen| seen.orders.as_mut()?.remove(&self.machine));
+                for command in orders.unwrap_or_default() {
+                    self.ask(uplink, command).await;
+                }
                 sleep(LOOK_EVERY).await;
             }
         }

@@ -57,6 +57,9 @@ struct Arguments {
     /// Workloads are databases whose commits wait for a follower.
     #[arg(long, conflicts_with_all = ["hostile", "data", "gray", "rollout"])]
     quorum: bool,
+    /// The leader's clock is a year ahead, and no attestation may expire.
+    #[arg(long, conflicts_with_all = ["hostile", "data", "gray", "rollout", "quorum"])]
+    clock: bool,
     /// Ends with the first that fails.
     #[arg(long)]
     first: bool,
@@ -117,6 +120,8 @@ fn main() -> ExitCode {
                         simulation::run_with_data
                     } else if arguments.gray {
                         simulation::run_gray
+                    } else if arguments.clock {
+                        simulation::run_wrong_clock
                     } else if arguments.rollout {
                         simulation::run_rollout
                     } else if arguments.quorum {

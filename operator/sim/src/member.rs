@@ -4,7 +4,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicU32, Ordering},
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Duration,
 };
@@ -87,6 +87,8 @@ pub struct SimulatedMember {
     pub card: NetworkCard,
     /// Its clock.
     pub clock: MachineClock,
+    /// Whether the wall clocks of its machines are a year ahead.
+    pub is_ahead: Arc<AtomicBool>,
     /// Its disk.
     pub disk: SimulatedDisk,
     /// The files that are always whole: its key and its membership.
@@ -220,6 +222,15 @@ impl SimulatedMember {
         }
     }
 
+    fn own_wall_clock(&self) -> Clock {
+        let (right, is_ahead) = (wall_clock(), self.is_ahead.clone());
+        Clock(Arc::new(move || {
+            let (now, years) = ((right.0)(), u64::from(is_ahead.load(Ordering::Relaxed)));
+            now.saturating_add(Duration::from_hours(years * 365 * 24))
+                .unwrap_or(now)
+        }))
+    }
+
     pub(crate) fn environment(&self) -> Environment {
         let (clock, scene, member) = (self.clock, self.scene.clone(), self.name.clone());
         Environment {
@@ -228,7 +239,7 @@ impl SimulatedMember {
                 self.disk.clone(),
             )),
             disk: Arc::new(self.disk.clone()),
-            clock: wall_clock(),
+            clock: self.own_wall_clock(),
             boot: self.disk.boot(move || clock.now()),
             entropy: self.keys.entropy(),
             build: self.build(),
@@ -337,6 +348,7 @@ pub fn members(seed: u64, random: &Seeded, scene: &Scene, files: &Path) -> Vec<S
             founds: at == 0,
             is_quiet: random.chance(25) || scene.with(|seen| seen.volumes.is_some()),
             invites: invites(at),
+            is_ahead: Arc::default(),
             card: NetworkCard::default(),
             clock: MachineClock::new(&seeded("the clock")),
             disk: SimulatedDisk::new(seeded("the disk")),

@@ -7,6 +7,7 @@ use std::{
 };
 
 use hanse_core::{
+    command::Command,
     id::{PrivateKey, WorkloadKey},
     level::Level,
     slice::{AssignedPlacement, MemberView},
@@ -66,6 +67,8 @@ pub struct Seen {
     pub databases: Option<Databases>,
     /// Whether it is a simulation of a gray failure.
     pub is_gray: bool,
+    /// In a simulation of a wrong clock, the commands that each member has yet to propose.
+    pub orders: Option<BTreeMap<String, Vec<Command>>>,
     /// The member whose operators are, or were, too slow to stop a `Single` in time. Only a fence in its pods would stop it.
     pub starved: Option<String>,
 }

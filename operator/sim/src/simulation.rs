@@ -1,5 +1,6 @@
 //! One simulation from its seed: a federation grows, its clients ask, faults happen, all is repaired, and it comes to rest.
 
+mod clocks;
 mod gray;
 mod happen;
 mod siege;
@@ -143,6 +144,13 @@ pub fn run_gray(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure
     simulate(seed, mutation, scene)
 }
 
+/// [`run_gray`] with a leader whose only ailment is its clock.
+pub fn run_wrong_clock(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
+    let scene = Scene::default();
+    scene.with(|seen| (seen.is_gray, seen.orders) = (true, Some(BTreeMap::new())));
+    simulate(seed, mutation, scene)
+}
+
 fn simulate(seed: u64, mutation: Option<Mutation>, scene: Scene) -> Result<Report, Failure> {
     LazyLock::force(&CLOCK);
     mutation::switch_on(mutation);
@@ -254,6 +262,9 @@ impl Simulation<'_> {
         }
         if self.scene.with(|seen| seen.volumes.is_some()) {
             return self.keep_data();
+        }
+        if self.scene.with(|seen| seen.orders.is_some()) {
+            return self.endure_a_wrong_clock();
         }
         if self.scene.with(|seen| seen.is_gray) {
             return self.endure_gray_failure();

@@ -229,6 +229,12 @@ fn without_a_guard_a_leader_switches_a_revision_within_twenty_seeds() {
 }
 
 #[test]
+fn a_leader_with_a_wrong_clock_lets_no_attestation_expire() {
+    let (passed, said) = simulate(&["--clock", "--seeds", "0..2"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
 fn a_slow_or_dead_member_costs_no_other_member_its_lease() {
     let (passed, said) = simulate(&["--gray", "--seeds", "0..8"]);
     assert!(passed, "{said}");

@@ -11,6 +11,7 @@
 //! | [`inspections`] | `Inspection`s through which the CLI reads pods and logs in hosts | nothing |
 
 mod checkup;
+mod evidence;
 pub(super) mod inspections;
 pub(super) mod invitations;
 pub(super) mod motions;

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use hanse_core::{
     certificate::{Certificate, Handover, Voters, signers},
-    command::{Command, SignedCommand},
+    command::{Command, SignedCommand, tick_message},
     id::{Digest, NodeId, OwnerName, PrivateKey},
     keyring::Keyring,
     level::Level,
@@ -66,6 +66,20 @@ impl Ledger {
             &Fact::Statement(statement, nonce),
         );
         canvass.of_majority(&state, &message).await
+    }
+
+    /// A tick at this voter's time, if most voters' clocks agree.
+    pub(crate) async fn tick(&self) -> Option<Command> {
+        let (state, time_ms) = (self.state(), self.now_ms());
+        let message = tick_message(&self.federation(), time_ms);
+        let canvass =
+            self.network()
+                .canvass(&state.voter_keys(), state.index, &Fact::Time(time_ms));
+        let signatures = canvass.of_majority(&state, &message).await?.signatures;
+        Some(Command::Tick {
+            time_ms,
+            signatures,
+        })
     }
 
     /// Commits the consent of the voters to `nodes` as their successors. The error says why it is missing.

@@ -22,6 +22,8 @@ pub(super) enum Fact {
     Snapshot,
     /// A member's statement, with its nonce.
     Statement(Statement, Digest),
+    /// The leader's clock, in milliseconds since 1970.
+    Time(u64),
 }
 
 /// The bytes that voters sign of a snapshot.

@@ -318,6 +318,7 @@ impl Ledger {
             level: self.shared.settings.level,
             raft: self.raft().clone(),
             state: self.shared.state.clone(),
+            clock: self.shared.clock.clone(),
             known: self.shared.settings.known_voters.clone(),
             witness: self.shared.network.witness.clone(),
             elections: self.shared.elections.clone(),

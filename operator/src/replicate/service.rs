@@ -30,7 +30,7 @@ use super::{
     witness::Witness,
 };
 use crate::{
-    environment::blocking,
+    environment::{Clock, blocking},
     peer::proto::raft::{
         self as proto,
         raft_server::{Raft as RaftApi, RaftServer},
@@ -70,6 +70,7 @@ pub struct RaftService {
     pub(super) state: SharedState,
     /// The newest level that this build knows.
     pub(super) level: Level,
+    pub(super) clock: Clock,
     pub(super) known: KnownVoters,
     pub(super) witness: Arc<Witness>,
     pub(super) elections: Elections,

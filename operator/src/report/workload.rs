@@ -386,9 +386,15 @@ fn strays<'a>(
         }
         let mut excluded = status.excluded.iter();
         let excluded = excluded.find(|it| it.member == member)?;
-        let reason = ["NotGranted", "KindNotGranted", "OwnerNotAllowed"]
-            .into_iter()
-            .find(|reason| *reason == excluded.reason)?;
+        let reason = [
+            "NotGranted",
+            "KindNotGranted",
+            "OwnerNotAllowed",
+            "NotAttested",
+            "AgainstRules",
+        ]
+        .into_iter()
+        .find(|reason| *reason == excluded.reason)?;
         Some((member, reason, excluded.message.clone()))
     });
     strays.collect()

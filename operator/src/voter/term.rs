@@ -2,6 +2,7 @@
 
 mod assignments;
 mod raise;
+mod tick;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -76,6 +77,8 @@ pub(super) struct Term<'a> {
     failovers: Failovers,
     /// The level that all voters know, and since when.
     next_level: Option<(Level, Duration)>,
+    /// The earliest time of the next tick.
+    next_tick: Duration,
 }
 
 impl<'a> Term<'a> {
@@ -94,6 +97,7 @@ impl<'a> Term<'a> {
             suspects: Suspects::default(),
             failovers: leader.metrics.failovers(),
             next_level: None,
+            next_tick: Duration::ZERO,
         }
     }
 
@@ -106,7 +110,8 @@ impl<'a> Term<'a> {
         self.raise().await?;
         self.suspect().await;
         self.note_voters();
-        self.plan().await
+        self.plan().await?;
+        self.tick().await
     }
 
     async fn expire(&mut self) -> Result<(), ProposeError> {

@@ -6,8 +6,10 @@ use hanse_core::{
     data::lost_writes,
     inquiry::Answer,
     inspection::{Cursor, LogPage, MAX_CONTAINERS},
+    offers::Overview,
     schedule::{Explanation, Simulation},
     state::{Decision, Outage},
+    usage::written_limits,
     workload::Share,
 };
 use serde_json::{Value, json};
@@ -16,6 +18,7 @@ use crate::{
     inspect::advance,
     prose::{clean, clean_line},
     simulate,
+    usage::{Line, this_month},
 };
 
 /// Removes control characters from every string: they come from other owners, and could make one text look like another.
@@ -40,9 +43,31 @@ pub(super) fn of_leader(answer: &Answer) -> Option<Value> {
         Answer::Decided { decisions } => decisions.iter().map(decision).collect(),
         Answer::Explained { explanation } => candidates(explanation),
         Answer::Simulated { simulation } => effects(simulation),
+        Answer::Standards { overview } => standards(overview),
+        Answer::Used { rows } => rows
+            .iter()
+            .map(|row| json!(Line::of(this_month(), row)))
+            .collect(),
         _ => return None,
     };
     Some(cleaned(value))
+}
+
+fn standards(overview: &Overview) -> Value {
+    let attestations = overview.attestations.iter().flat_map(|(member, rows)| {
+        rows.iter().map(move |row| {
+            json!({"member": member, "issuer": row.issuer, "claims": row.attested.claims, "notAfterMs": row.attested.not_after_ms})
+        })
+    });
+    let quotas = overview.quotas.iter().map(|(namespace, quota)| {
+        json!({"namespace": namespace, "hard": written_limits(&quota.hard), "used": written_limits(&quota.used)})
+    });
+    json!({
+        "revision": overview.rules.as_ref().map(|rules| rules.revision),
+        "ballots": overview.ballots,
+        "attestations": attestations.collect::<Value>(),
+        "quotas": quotas.collect::<Value>(),
+    })
 }
 
 fn outage(outage: &Outage) -> Value {

@@ -32,6 +32,7 @@ use crate::{
     inspect::Inspector,
     prose::clean,
     question::{self, Asking},
+    usage::this_month,
 };
 
 /// The questions to the leader and to hosts that may be open at once, of all tabs together.
@@ -60,6 +61,8 @@ pub(super) fn router(backend: Backend, access: Arc<Access>) -> Router {
     Router::new()
         .route("/api/update", get(update))
         .route("/api/outages", get(outages))
+        .route("/api/standards", get(standards))
+        .route("/api/usage/{side}", get(usage))
         .route("/api/simulate", post(simulate))
         .nest("/api/workloads/{namespace}/{name}", workload)
         .route_layer(authenticate)
@@ -176,6 +179,16 @@ async fn update(State(backend): State<Backend>, Parameters(asked): Parameters<Si
 
 async fn outages(State(backend): State<Backend>) -> Reply {
     backend.ask_leader(Question::Outages {}).await
+}
+
+async fn standards(State(backend): State<Backend>) -> Reply {
+    backend.ask_leader(Question::Standards {}).await
+}
+
+/// This month's usage of the owner's guests for the side `hosted`, or else of its own workloads.
+async fn usage(State(backend): State<Backend>, Path(side): Path<String>) -> Reply {
+    let (month, hosted) = (this_month().to_string(), side == "hosted");
+    backend.ask_leader(Question::Usage { month, hosted }).await
 }
 
 async fn simulate(State(backend): State<Backend>, Json(lose): Json<Vec<Loss>>) -> Reply {

@@ -21,6 +21,7 @@ const FILES: &[(&str, &str)] = &files![
     "members.js",
     "overview.js",
     "parts.js",
+    "standards.js",
     "store.js",
     "what-if.js",
     "workload.js",

@@ -134,6 +134,9 @@ impl Level {
     /// queue of Kueue.
     pub(crate) const JOBS: Self = Self(4);
 
+    /// Owners vote on rules, third parties attest members, teams have quotas, and hosts report usage.
+    pub const STANDARDS: Self = Self(4);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(4);
 

@@ -5,19 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    certificate::Handover,
+    attestation::Rules,
+    certificate::{Attestation, Handover},
     data::{DataDecision, LogPosition},
     description::Gateway,
     governance::Motion,
     grant::Grant,
     id::{
-        Digest, Epoch, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey,
-        Signature, WorkloadKey,
+        Digest, Epoch, FederationId, Generation, MemberName, Namespace, NodeId, OwnerName,
+        PublicKey, Signature, WorkloadKey,
     },
     level::Level,
     reason::Reason,
     rollout::{Steering, Verdict},
     timings::Timings,
+    usage::{Amounts, Month, Totals},
     workload::{GroupKind, ManifestId, Share, Versions, WorkloadSpec, is_default},
     zone::Zones,
 };
@@ -323,6 +325,35 @@ pub enum Command {
         /// The key, encrypted to each member.
         shares: BTreeMap<MemberName, KeyShare>,
     },
+    /// Replaces the issuer's vote for a revision of the federation's rules.
+    SupportRules {
+        /// `None` withdraws the vote.
+        rules: Option<Rules>,
+    },
+    /// The issuer hands in an attestation that a third party has signed.
+    SubmitAttestation {
+        /// The DSSE envelope, as it was written.
+        envelope: String,
+    },
+    /// Replaces the quotas that the issuer sets for the namespaces of its owner.
+    PublishQuotas {
+        /// The limits of each namespace, in thousandths.
+        quotas: BTreeMap<Namespace, Amounts>,
+    },
+    /// The issuer, a host, reports the running totals of its guests. A repetition counts nothing twice.
+    ReportUsage {
+        /// The present month or the month before.
+        month: Month,
+        /// The totals since the start of that month.
+        totals: Totals,
+    },
+    /// The leader: most voters' clocks show this time. Only a tick lets attestations and months of usage expire.
+    Tick {
+        /// Milliseconds since 1970.
+        time_ms: u64,
+        /// The voters' signatures of [`tick_message`].
+        signatures: Vec<Attestation>,
+    },
     /// The leader: most voters consent to the next voters.
     HandOver {
         /// Their consent.
@@ -409,6 +440,11 @@ impl Command {
             Self::PublishZones { .. } | Self::PublishGateway { .. } => {
                 (Lane::Member, Level::TRAFFIC)
             }
+            Self::SupportRules { .. }
+            | Self::SubmitAttestation { .. }
+            | Self::PublishQuotas { .. }
+            | Self::ReportUsage { .. } => (Lane::Member, Level::STANDARDS),
+            Self::Tick { .. } => (Lane::Leader, Level::STANDARDS),
             Self::HandOver { .. } => (Lane::Leader, Level::TRUST),
             Self::Fail { .. } => (Lane::Member, Level::TASKS_FAIL),
             Self::DecideData { .. } | Self::Attest { .. } => (Lane::Member, Level::SAFE_DATA),
@@ -462,6 +498,9 @@ impl Command {
                 | Self::RotateKey { .. }
                 | Self::PublishRecipient { .. }
                 | Self::ShareKey { .. }
+                | Self::SupportRules { .. }
+                | Self::SubmitAttestation { .. }
+                | Self::Tick { .. }
         )
     }
 
@@ -482,6 +521,17 @@ impl Command {
             _ => None,
         }
     }
+}
+
+/// The message by which a voter confirms that its clock shows about this time.
+#[must_use]
+pub fn tick_message(federation: &FederationId, time_ms: u64) -> Vec<u8> {
+    [
+        &b"hanse/tick/v1\0"[..],
+        &federation.0,
+        &time_ms.to_be_bytes(),
+    ]
+    .concat()
 }
 
 /// The message that an invitation's private key signs: the newcomer's key, name and owner, and the federation.

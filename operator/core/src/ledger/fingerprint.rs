@@ -43,6 +43,9 @@ impl Fingerprint {
             &state.trust.tombstones,
         );
         self.table("circles", &last.trust.circles, &state.trust.circles);
+        let (was, is) = (&last.standards, &state.standards);
+        self.table("quotas", &was.quotas, &is.quotas);
+        self.table("accounts", &was.accounts, &is.accounts);
         self.per_host("placements", &last.placements, &state.placements);
         self.per_host("prepared", &last.prepared, &state.prepared);
         self.per_host("removals", &last.removals, &state.removals);
@@ -55,6 +58,8 @@ impl Fingerprint {
         rest.history = start.history;
         rest.trust.tombstones = start.trust.tombstones;
         rest.trust.circles = start.trust.circles;
+        rest.standards.quotas = start.standards.quotas;
+        rest.standards.accounts = start.standards.accounts;
         rest.placements = start.placements;
         rest.prepared = start.prepared;
         rest.removals = start.removals;

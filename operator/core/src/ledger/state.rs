@@ -13,6 +13,7 @@
 //! - `rollouts`: the stages of a new revision. `steering`: the owner's requests about them, and restarts.
 //! - `history`: the last decisions about each workload. `outages`: the last losses of members.
 //! - `trust`: handovers, key rotations and tombstones. `motions`: votes of owners. `circles`: the keys that seal Secrets.
+//! - `standards`: rules and attestations. `quotas`: the limits of teams. `accounts`: the usage of guests.
 //! - `encoding`: the state as bytes.
 //! - `succession`: how it goes on when most voters are gone for good, which no entry can decide.
 
@@ -33,6 +34,7 @@ use crate::{
     workload::is_default,
 };
 
+mod accounts;
 mod authorize;
 mod circles;
 mod data_decisions;
@@ -52,11 +54,13 @@ mod outcome;
 mod placements;
 mod prepared;
 mod quorums;
+mod quotas;
 mod rollouts;
 mod room;
 mod rows;
 mod seats;
 mod sources;
+mod standards;
 mod steering;
 mod succession;
 mod suppose;
@@ -71,6 +75,7 @@ pub use crate::{
     command::{Basis, CircleRef, KeyShare, NextKey, OutageCost, Surge},
     workload::Keep,
 };
+pub use accounts::UsageRow;
 pub use circles::{Reader, Readers};
 pub use data_decisions::FormerSource;
 pub use encoding::DecodeStateError;
@@ -80,10 +85,12 @@ pub use membership::FOUNDER_NODE;
 pub use outages::{DataLoss, MAX_OUTAGES, Outage};
 pub use outcome::{Outcome, Rejection};
 pub use placements::MAX_PLAN_ROWS;
+pub use quotas::{QUOTA_EXCEEDED, QuotaUse};
 pub use rows::{
     Completion, Counter, FailedTask, Invitation, Issuer, Lease, Member, MemberTrust, Placement,
     Removal, Rollout, Seat, Workload,
 };
+pub use standards::{Ballot, MemberAttestation, Standards};
 pub use succession::{AHEAD, Succession};
 pub use trust::Trust;
 pub use workload_table::Workloads;
@@ -154,6 +161,9 @@ pub struct State {
     /// The members in which deleted workloads left their data.
     #[serde(default, skip_serializing_if = "OrdMap::is_empty")]
     pub former_sources: OrdMap<WorkloadKey, FormerSource>,
+    /// The tables of [`Level::STANDARDS`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub standards: Standards,
 }
 
 /// Where an entry stands in the log.
@@ -208,6 +218,7 @@ impl Default for State {
             outages: Vector::new(),
             trust: Trust::default(),
             former_sources: OrdMap::new(),
+            standards: Standards::default(),
         }
     }
 }
@@ -252,11 +263,15 @@ impl State {
             Err(rejection) => Outcome::Rejected { rejection },
             Ok(Admission::Next(command)) => {
                 let changes_readers = command.may_change_readers();
+                let before = (!self.standards.accounts.is_empty()).then(|| self.clone());
                 let executed = if self.format_1 || self.read_format_1(signed).is_some() {
                     self.execute_in_format_1(id.index, signed, *command)
                 } else {
                     self.execute(id.index, signed, *command)
                 };
+                if let Some(before) = before {
+                    self.follow_accounts(&before);
+                }
                 if changes_readers && executed.is_ok() && !self.trust.circles.is_empty() {
                     self.trust.readers_changed = id.index;
                 }
@@ -383,6 +398,7 @@ impl State {
         Ok(index)
     }
 
+    #[allow(clippy::too_many_lines, reason = "one arm for each command")]
     fn execute_for_member(
         &mut self,
         index: u64,
@@ -447,6 +463,14 @@ impl State {
             Command::PublishZones { zones } => self.publish_zones(&issuer, zones),
             Command::PublishGateway { gateway } => self.publish_gateway(index, &issuer, gateway),
             Command::ShareKey { circle, shares } => self.share_key(index, circle, shares),
+            Command::SupportRules { rules } => self.support_rules(index, &issuer, rules),
+            Command::SubmitAttestation { envelope } => self.take_attestation(index, &envelope),
+            Command::PublishQuotas { quotas } => self.publish_quotas(&issuer, quotas),
+            Command::ReportUsage { month, totals } => self.report_usage(&issuer, month, &totals),
+            Command::Tick {
+                time_ms,
+                signatures,
+            } => self.tick(index, time_ms, &signatures),
             Command::HandOver { handover } => self.hand_over(handover),
             Command::SetTimings { timings } => self.set_timings(index, timings),
             Command::RaiseLevel { to } => self.raise_level(to),

@@ -35,6 +35,7 @@ pub use images::{ImageNumber, image_number};
 pub use measure::{Measure, Node};
 pub(crate) use quota::granted;
 pub use resources::Resources;
+pub(crate) use resources::amount;
 pub use resources::thousandths;
 pub use room::{HostNamespace, Room};
 

@@ -243,6 +243,15 @@ pub(crate) fn terms(grant: &Grant, workload: &WorkloadKey) -> Consent {
     }
 }
 
+/// The namespaces that these grants may give a guest's workload, whatever its kinds.
+#[must_use]
+pub fn guest_namespaces(grants: &[Grant], workload: &WorkloadKey) -> BTreeSet<String> {
+    let granted = grants.iter().filter(|grant| grant.is_about(workload));
+    granted
+        .map(|grant| terms(grant, workload).namespace)
+        .collect()
+}
+
 /// The namespace of a guest: `<owner>--<namespace>`, cut to a DNS label with a digest of the whole where it is longer.
 #[must_use]
 pub fn guest_namespace(workload: &WorkloadKey) -> String {

@@ -63,10 +63,15 @@ impl Prices {
 }
 
 /// The amount that a price is for: a GiB, if the resource is counted in bytes.
-fn unit(name: &str) -> u128 {
-    let in_bytes =
-        ["memory", "ephemeral-storage", EGRESS].contains(&name) || name.starts_with("hugepages-");
-    if in_bytes { 1 << 30 } else { 1 }
+pub(crate) fn unit(name: &str) -> u128 {
+    if is_priced_by_size(name) { 1 << 30 } else { 1 }
+}
+
+/// Whether the price of a resource is for a GiB.
+#[must_use]
+pub fn is_priced_by_size(name: &str) -> bool {
+    ["memory", "ephemeral-storage", "storage", EGRESS].contains(&name)
+        || name.starts_with("hugepages-")
 }
 
 #[cfg(test)]

@@ -54,6 +54,7 @@ mod pod_security;
 mod pods;
 mod preference;
 mod references;
+mod requests;
 mod retention;
 mod revisions;
 mod rollout;

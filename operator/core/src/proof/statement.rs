@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     certificate::Certificate,
+    evidence::Evidence,
     gateway::{Export, Gateway, Tenant},
     id::{
         Digest, Epoch, FederationId, Generation, MemberName, NodeId, OwnerName, PublicKey,
@@ -80,6 +81,12 @@ pub enum Statement {
         member: MemberName,
         gateway: Gateway,
     },
+    /// The [`Evidence`] about `workload` has the hash `digest` at `time_ms`.
+    Evidence {
+        workload: WorkloadKey,
+        digest: Digest,
+        time_ms: u64,
+    },
     /// All members of `owner` are revoked.
     Expelled { owner: OwnerName },
     /// The voters that can be dialled have these keys and `addresses`.
@@ -94,6 +101,15 @@ impl Statement {
     pub fn message(&self, federation: &FederationId, nonce: &Digest) -> Vec<u8> {
         let body = serde_json::to_vec(self).unwrap_or_default();
         [&b"hanse/statement/v1\0"[..], &federation.0, &nonce.0, &body].concat()
+    }
+
+    /// The time that it claims, in milliseconds since 1970. A voter compares it with its own clock.
+    #[must_use]
+    pub fn time_ms(&self) -> Option<u64> {
+        if let Self::Evidence { time_ms, .. } = self {
+            return Some(*time_ms);
+        }
+        None
     }
 
     /// Whether it is true of `state`.
@@ -160,6 +176,9 @@ impl Statement {
                 row.is_some_and(|it| it.gateway.as_ref() == Some(gateway))
                     && tenant.is_hosted_by(member, state)
             }
+            Self::Evidence {
+                workload, digest, ..
+            } => Evidence::of(state, workload).is_some_and(|found| found.digest() == *digest),
             Self::Expelled { owner } => !state.has_members(owner),
             Self::Seats { addresses } => {
                 let voters = state
@@ -186,7 +205,9 @@ impl Statement {
                 .is_some_and(|row| row.owner == *owner)
         };
         match self {
-            Self::Deleted { workload, .. } => is_of(&workload.owner),
+            Self::Deleted { workload, .. } | Self::Evidence { workload, .. } => {
+                is_of(&workload.owner)
+            }
             Self::Readers { circle, .. } => is_of(&circle.owner),
             Self::Hosts { workload, .. } => state
                 .members

@@ -7,16 +7,20 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    audit_report::AuditReport,
     certificate::Certificate,
     checkup::Checkup,
     command::SignedCommand,
-    id::{Digest, MemberName, WorkloadKey},
+    evidence::Evidence,
+    id::{Digest, MemberName, Namespace, WorkloadKey},
+    offers::{Offer, Overview, offers},
     schedule::{
         Change, Drain, Explanation, Shortage, Simulation, SoftState, drain, explain, simulate,
     },
-    state::{CircleRef, Decision, KeyShare, Outage, Readers, State},
+    state::{CircleRef, Decision, KeyShare, Outage, Readers, State, UsageRow},
     statement::Statement,
     trial::{self, Alike, Trial},
+    usage::{Month, Team},
     voucher::Voucher,
 };
 
@@ -50,6 +54,28 @@ pub enum Question {
     Try {
         /// [`Command::Try`](crate::command::Command::Try), signed by the member that asks.
         proof: Box<SignedCommand>,
+    },
+    /// The members that would host a namespace of the member's owner.
+    Offers {
+        /// The namespace.
+        namespace: Namespace,
+    },
+    /// The rules, the attestations, and the quotas of the member's owner.
+    Standards {
+        /// Whether the attestations of other members are wanted too.
+        all_members: bool,
+    },
+    /// The usage of the member's owner in a month.
+    Usage {
+        /// The month.
+        month: Month,
+        /// Whether it is about the owner's guests, instead of its own workloads in other members.
+        hosted: bool,
+    },
+    /// The members that hold a part of a workload.
+    Evidence {
+        /// A workload of the member's owner.
+        workload: WorkloadKey,
     },
     /// The effect of all these changes.
     Simulate {
@@ -125,6 +151,28 @@ pub enum Answer {
         /// The result in each member.
         members: Vec<Alike>,
     },
+    /// To [`Question::Offers`].
+    Offered {
+        /// By the member's name.
+        offers: Vec<Offer>,
+    },
+    /// To [`Question::Standards`].
+    Standards {
+        /// The rules, attestations and quotas.
+        overview: Box<Overview>,
+    },
+    /// To [`Question::Usage`].
+    Used {
+        /// By member, team and resource.
+        rows: Vec<UsageRow>,
+    },
+    /// To [`Question::Evidence`]. The leader sends it unsigned, and the member's operator adds the voters' signatures.
+    Reported {
+        /// The report.
+        report: Box<AuditReport>,
+    },
+    /// To `kubectl hanse attest submit`: the ledger has the attestation.
+    Submitted,
     /// To `kubectl hanse check`. The member's own operator answers, also without a leader.
     Checked {
         /// Its findings.
@@ -161,12 +209,15 @@ pub fn reply(
     let Some(owner) = state.members.get(asker).map(|row| &row.owner) else {
         return Reply::Answer(stranger());
     };
+    let now_ms = u64::try_from(soft.time).unwrap_or(0).saturating_mul(1_000);
     let answer = match question {
         Question::Try { proof } => match trial::parts(state, soft, asker, proof) {
             Ok(parts) => return Reply::Ask(parts),
             Err(reason) => refused(reason),
         },
-        Question::Explain { workload } | Question::History { workload }
+        Question::Explain { workload }
+        | Question::History { workload }
+        | Question::Evidence { workload }
             if workload.owner != *owner =>
         {
             refused(format!(
@@ -185,6 +236,25 @@ pub fn reply(
             },
             None => refused(no_such(workload)),
         },
+        Question::Evidence { workload } => {
+            match state.federation.zip(Evidence::of(state, workload)) {
+                Some((federation, evidence)) => Answer::Reported {
+                    report: AuditReport::unsigned(federation, now_ms, evidence).into(),
+                },
+                None => refused(no_such(workload)),
+            }
+        }
+        Question::Offers { namespace } => {
+            let (owner, namespace) = (owner.clone(), namespace.clone());
+            let offers = offers(state, soft.capacities, &Team { owner, namespace });
+            Answer::Offered { offers }
+        }
+        Question::Standards { all_members } => Answer::Standards {
+            overview: Overview::of(state, asker, owner, *all_members).into(),
+        },
+        Question::Usage { month, hosted } => state
+            .usage(*month, owner, *hosted, now_ms)
+            .map_or_else(refused, |rows| Answer::Used { rows }),
         Question::Outages => Answer::Lost {
             outages: state.outages_for(owner),
         },

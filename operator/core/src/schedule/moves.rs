@@ -10,6 +10,7 @@ mod failback;
 pub(super) mod jobs;
 pub(super) mod modes;
 pub(super) mod preemption;
+pub(super) mod quota;
 pub(super) mod reasons;
 pub(super) mod standby;
 pub(super) mod surge;

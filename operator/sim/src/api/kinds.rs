@@ -1,6 +1,9 @@
 //! The kinds that the API server serves, and the documents that say so.
 
-use hanse_crds::{FederatedWorkload, Federation, HostingPolicy, Inspection, Member};
+use hanse_crds::{
+    FederatedQuota, FederatedWorkload, Federation, FederationRules, HostingPolicy, Inspection,
+    Member,
+};
 use k8s_openapi::{
     api::{
         apps::v1::Deployment,
@@ -97,6 +100,8 @@ pub fn served() -> Vec<Kind> {
         Kind::of::<Member>(false),
         Kind::of::<HostingPolicy>(false),
         Kind::of::<Inspection>(true),
+        Kind::of::<FederationRules>(false),
+        Kind::of::<FederatedQuota>(true),
         Kind::of::<FederatedWorkload>(true),
     ]
 }

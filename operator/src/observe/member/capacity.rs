@@ -52,7 +52,7 @@ const PODS: &str = "pods";
 const QUOTAS: &str = "quotas";
 
 /// Leaves out the pods that have ended.
-const NOT_ENDED: &str = "status.phase!=Succeeded,status.phase!=Failed";
+pub(in crate::observe) const NOT_ENDED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
 /// Reports how much this cluster can still run, until `stop`.
 pub async fn report_capacity(
@@ -232,7 +232,7 @@ fn absent_pods(slice: &Slice, reports: &Reports) -> Demands {
 }
 
 /// The events of the objects of kind `K`.
-fn events<K: kube::Resource<DynamicType = ()>>(
+pub(in crate::observe) fn events<K: kube::Resource<DynamicType = ()>>(
     client: &Client,
     config: watcher::Config,
 ) -> impl Stream<Item = watcher::Event<DynamicObject>> + use<K> {
@@ -250,7 +250,7 @@ fn events<K: kube::Resource<DynamicType = ()>>(
                     tracing::warn!(
                         %error,
                         kind = %K::kind(&()),
-                        "cannot measure free capacity, retrying; the last report still applies. The operator needs list and watch \
+                        "cannot measure free capacity or usage, retrying; the last report still applies. The operator needs list and watch \
                          on resourcequotas and, unless it has --capacity=Elastic, on nodes and pods"
                     );
                 }

@@ -53,7 +53,7 @@ pub struct TermsSender {
 }
 
 impl TermsSender {
-    pub(super) fn grants(&self) -> &watch::Sender<Option<Arc<Vec<Grant>>>> {
+    pub(in crate::observe) fn grants(&self) -> &watch::Sender<Option<Arc<Vec<Grant>>>> {
         &self.grants
     }
 

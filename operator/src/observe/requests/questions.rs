@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::checkup;
+use super::{checkup, evidence};
 use crate::{
     cluster::{
         CallError, Cluster,
@@ -192,6 +192,9 @@ async fn answer(
     if matches!(serde_json::from_str(text), Ok(Question::Check {})) {
         return checkup::answer(cluster, peers, known.slice).await;
     }
+    if let Ok(Question::Submit { envelope }) = serde_json::from_str(text) {
+        return evidence::submit(uplink, known.slice, envelope).await;
+    }
     let question = async {
         sealed(
             read(text, &cluster.member, known)?,
@@ -206,6 +209,7 @@ async fn answer(
         Err(reason) => return Answer::Refused { reason },
     };
     match uplink.ask(question).await {
+        Ok(Answer::Reported { report }) => evidence::sign(uplink, report).await,
         Ok(answer) => answer,
         Err(error) => Answer::Refused {
             reason: error.to_string(),
@@ -282,7 +286,22 @@ fn read(text: &str, member: &MemberName, known: &Known<'_>) -> Result<Unsealed, 
             Ok(inquiry::Question::History { workload })
         }
         Question::Outages {} => Ok(inquiry::Question::Outages),
-        Question::Check {} => Err("a check is no question for the leader".to_owned()),
+        Question::Check {} | Question::Submit { .. } => {
+            Err("this is no question for the leader".to_owned())
+        }
+        Question::Offers { namespace } => {
+            let namespace = key(&owner, &namespace, "any")?.namespace;
+            Ok(inquiry::Question::Offers { namespace })
+        }
+        Question::Standards {} => Ok(inquiry::Question::Standards { all_members: true }),
+        Question::Usage { month, hosted } => {
+            let month = month.parse().map_err(|why| format!("the month {why}"))?;
+            Ok(inquiry::Question::Usage { month, hosted })
+        }
+        Question::Report { namespace, name } => {
+            let workload = key(&owner, &namespace, &name)?;
+            Ok(inquiry::Question::Evidence { workload })
+        }
         Question::Drain {} => Ok(inquiry::Question::Drain),
         Question::Diff { workload } => {
             let (key, spec) = put(&owner, &parsed(&workload)?, known)?;

@@ -6,7 +6,7 @@ use hanse_core::{
     command::Command,
     id::{Digest, FederationId, Generation, WorkloadKey},
     slice::OwnedWorkload,
-    state::{Outcome, Rejection},
+    state::{Outcome, QUOTA_EXCEEDED, Rejection},
     workload::WorkloadSpec,
 };
 use hanse_crds::{FederatedWorkload, names};
@@ -364,6 +364,11 @@ impl Round<'_> {
         match rejection {
             // A newer slice will show the edit that was accepted before, or that the old workload is removed.
             Rejection::Conflict { .. } | Rejection::BeingRemoved => Step::Finished(Next::Retry),
+            Rejection::Invalid { reason } if reason.starts_with(QUOTA_EXCEEDED) => {
+                self.remember(|memory| memory.refused = Some((Some(digest), Instant::now())));
+                self.set_problem(problem(generation, "QuotaExceeded", reason.clone()));
+                Step::Finished(Next::After(PROPOSE_AGAIN))
+            }
             Rejection::Invalid { reason } => {
                 self.remember(|memory| memory.rejected = Some((digest, reason.clone())));
                 Step::Again

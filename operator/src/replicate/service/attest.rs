@@ -1,6 +1,6 @@
 //! Signs a fact for this voter's leader, if the own replica agrees.
 
-use hanse_core::{certificate::Attestation, quorum};
+use hanse_core::{certificate::Attestation, command::tick_message, quorum};
 use tonic::Status;
 
 use super::RaftService;
@@ -12,6 +12,9 @@ use crate::{
         fingerprints::ANSWERS_WITHIN,
     },
 };
+
+/// The most that a signed time differs from this voter's clock. Clocks with NTP differ by far less.
+const MAX_SKEW_MS: u64 = 60_000;
 
 impl RaftService {
     pub(super) async fn sign_fact(&self, request: &AttestRequest) -> Result<Attestation, Status> {
@@ -28,6 +31,7 @@ impl RaftService {
             return Err(Status::unavailable("this voter follows another leader"));
         }
         let (newest, federation) = (self.state.newest(), &self.federation);
+        let is_now = |time_ms: u64| time_ms.abs_diff(self.clock.now_ms()) <= MAX_SKEW_MS;
         let message = match fact {
             Fact::Mandate(mandate) => (mandate.term == vote.leader_id.term
                 && mandate.node.0 == request.from)
@@ -38,9 +42,10 @@ impl RaftService {
             Fact::Snapshot => {
                 blocking(|| Some(snapshot_message(federation, &at_index?.snapshot()?)))
             }
-            Fact::Statement(statement, nonce) => statement
-                .holds(&newest.state)
-                .then(|| statement.message(federation, &nonce)),
+            Fact::Statement(statement, nonce) => (statement.time_ms().is_none_or(is_now)
+                && statement.holds(&newest.state))
+            .then(|| statement.message(federation, &nonce)),
+            Fact::Time(time_ms) => is_now(time_ms).then(|| tick_message(federation, time_ms)),
         };
         let message =
             message.ok_or_else(|| Status::aborted("this voter's replica does not agree"))?;

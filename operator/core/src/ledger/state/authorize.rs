@@ -99,6 +99,11 @@ impl State {
                 format!("the motion to {motion}"),
                 "owners that have a voter",
             ),
+            Command::SupportRules { rules } => Permission::of(
+                rules.is_none() || self.is_voting(&member.owner),
+                "a change of the federation's rules",
+                "owners that have a voter",
+            ),
             Command::ShareKey { circle, .. } => Permission::of(
                 circle.owner == member.owner,
                 "a key for Secrets",
@@ -137,6 +142,7 @@ impl State {
             | Command::FenceHardStops { .. }
             | Command::NoteCost { .. }
             | Command::HandOver { .. }
+            | Command::Tick { .. }
             | Command::Assign { .. } => {
                 Permission::of(self.is_voter(member), "a leader's decision", "voters")
             }
@@ -154,6 +160,10 @@ impl State {
             | Command::PublishGrants { .. }
             | Command::PublishKinds { .. }
             | Command::PublishForbiddenKinds { .. }
+            | Command::PublishQuotas { .. }
+            | Command::ReportUsage { .. }
+            // The signature of a trusted issuer is the permission.
+            | Command::SubmitAttestation { .. }
             // A verdict counts only for its issuer, and only if the issuer is in an opened stage.
             | Command::Judge { .. }
             // An attestation counts only for its issuer, and only if the ledger awaits it.

@@ -247,6 +247,7 @@ impl Audience {
             || self.owners.allow(tenant, &member.owner) && !member.trust.unendorsed;
         member.owner == *tenant
             || is_trusted
+                && !member.trust.attested.valid.is_barred
                 && member
                     .grants
                     .iter()

@@ -304,7 +304,8 @@ impl State {
             },
             generation: Generation(index),
         };
-        self.members.insert(name, member);
+        self.members.insert(name.clone(), member);
+        self.apply_rules_to(index, &name);
     }
 
     pub(super) fn revoke(&mut self, index: u64, name: &MemberName) -> Result<(), Rejection> {
@@ -335,6 +336,8 @@ impl State {
         member.forbidden_kinds = None;
         member.trust.recipient = None;
         self.keep_invitations(|invitation| invitation.sponsor != *name);
+        self.standards.votes.remove(name);
+        self.withdraw_quotas(name);
         self.update_quorums_in(index, name);
         self.release_revoked(name);
         Ok(())

@@ -49,15 +49,21 @@ impl State {
     #[must_use]
     pub fn passes(&self, subject: &OwnerName, supporters: &BTreeSet<OwnerName>) -> bool {
         let voting: BTreeSet<_> = self.votes().collect();
-        let ayes = voting.iter().filter(|it| supporters.contains(**it)).count();
-        // A voter that was just revoked, or lost its volume, does not lower the majority.
-        let vacant = self.voters.len() - self.votes().count();
         let has_most_votes =
             self.votes().filter(|it| supporters.contains(*it)).count() * 2 > self.voters.len();
         let all_others_agree = voting
             .iter()
             .all(|it| *it == subject || supporters.contains(*it));
-        ayes * 2 > voting.len() + vacant || has_most_votes && all_others_agree
+        self.are_most_owners(supporters) || has_most_votes && all_others_agree
+    }
+
+    /// Whether `supporters` are most voting owners.
+    pub(super) fn are_most_owners(&self, supporters: &BTreeSet<OwnerName>) -> bool {
+        let voting: BTreeSet<_> = self.votes().collect();
+        let ayes = voting.iter().filter(|owner| supporters.contains(**owner));
+        // A voter that was just revoked, or lost its volume, does not lower the majority.
+        let vacant = self.voters.len() - self.votes().count();
+        ayes.count() * 2 > voting.len() + vacant
     }
 
     /// The owners that support `motion`. An invitation counts as its sponsor's endorsement.

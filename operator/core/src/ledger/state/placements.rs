@@ -107,9 +107,19 @@ impl State {
         let clean = !self.owes_another(&row.workload, &row.member);
         holds_lease
             && clean
+            && self.may_start_in(row)
             && self.follows_lineage(row)
             && (!single || row.surge.is_none())
             && (!single || self.may_run_elsewhere(&row.workload, &row.member).is_none())
+    }
+
+    /// The rules and the quota bind only the start in a member.
+    fn may_start_in(&self, row: &PlacementChange) -> bool {
+        let is_barred = self.members.get(&row.member).is_some_and(|member| {
+            member.owner != row.workload.owner && member.trust.attested.valid.is_barred
+        });
+        self.placements.get(&row.workload, &row.member).is_some()
+            || !is_barred && self.quota_objection(&row.workload, 1).is_none()
     }
 
     pub(super) fn is_single(&self, workload: &WorkloadKey) -> bool {

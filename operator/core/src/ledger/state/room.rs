@@ -111,6 +111,8 @@ pub(super) fn check_bytes(signed: &SignedCommand, command: &Command) -> Result<(
             | Command::Fail { .. }
             | Command::Attest { .. }
             | Command::Judge { .. }
+            | Command::PublishQuotas { .. }
+            | Command::ReportUsage { .. }
             | Command::Steer { .. }
     );
     if has_a_bound && signed.body.len() > MAX_OTHER_BYTES {

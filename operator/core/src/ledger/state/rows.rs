@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Keep, Surge, outcome::Outcome};
 use crate::{
+    attestation::Attested,
     command::{Attributes, Failure, Lane, SignedCommand},
     data::Lineage,
     description::Gateway,
@@ -128,11 +129,48 @@ impl Member {
         self.trust.is_witness
     }
 
-    /// The value of a label of the member called `name`; see [`Attributes::label`].
+    /// The value of a label of the member called `name`: an attested label, or a label of [`Attributes::label`].
     #[must_use]
     pub fn label<'a>(&'a self, name: &'a MemberName, key: &str) -> Option<&'a str> {
-        self.attributes.label((name, &self.owner), key)
+        self.label_with(&self.trust.attested.valid, name, key)
     }
+
+    /// The same without the attested labels that expire within a day. Placements follow these labels, so that workloads leave in time.
+    pub(crate) fn lasting_label<'a>(&'a self, name: &'a MemberName, key: &str) -> Option<&'a str> {
+        self.label_with(&self.trust.attested.lasting, name, key)
+    }
+
+    pub(super) fn label_with<'a>(
+        &'a self,
+        attested: &'a Effect,
+        name: &'a MemberName,
+        key: &str,
+    ) -> Option<&'a str> {
+        let attested = attested.labels.get(key).map(String::as_str);
+        attested.or_else(|| self.attributes.label((name, &self.owner), key))
+    }
+}
+
+/// The attestations of a member.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Attestations {
+    /// The newest of each issuer, also of former issuers: an older file must never count again.
+    pub(crate) by_issuer: BTreeMap<PublicKey, Attested>,
+    /// Their effect at the last tick.
+    pub(crate) valid: Effect,
+    /// The part of that effect that lasts for another day.
+    pub(crate) lasting: Effect,
+}
+
+/// The effect of the rules and the attestations on a member.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Effect {
+    /// Its attested labels, by their whole keys.
+    pub(crate) labels: BTreeMap<String, String>,
+    /// Whether it may not host for other owners.
+    pub(crate) is_barred: bool,
 }
 
 /// A member's offer to vote.
@@ -486,6 +524,9 @@ pub struct MemberTrust {
     /// The circles whose keys it has.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) circles: OrdSet<Digest>,
+    /// Its attestations, and their effect.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) attested: Arc<Attestations>,
     /// Whether it exists only in a simulation, which supposes that it would get the keys.
     #[serde(skip)]
     pub(crate) supposed: bool,

@@ -85,6 +85,7 @@ impl State {
         if member.attributes != attributes {
             member.attributes = attributes;
             member.generation = Generation(index);
+            self.apply_rules_to(index, issuer);
         }
         Ok(())
     }

@@ -17,6 +17,7 @@ use crate::{
     workload::{Manifest, Mode, PlacementRules, ScaleTarget, Share, WorkloadSpec},
 };
 
+mod accounts;
 mod checkpoints;
 mod commands;
 mod data;
@@ -36,6 +37,7 @@ mod properties;
 mod rollouts;
 mod slices;
 mod sources;
+mod standards;
 mod succession;
 mod terms;
 mod trust;

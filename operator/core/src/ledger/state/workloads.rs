@@ -103,6 +103,7 @@ impl State {
             avoided: BTreeMap::new(),
             lineage: existing.and_then(|row| row.lineage.clone()),
         };
+        self.check_quota(key, existing, &workload)?;
         // By the rules of the placed version, which is no `Single` yet.
         if becomes_single {
             self.take_all_away(index, key);
@@ -378,7 +379,7 @@ impl Workload {
         self.spec.may_surge() && self.spec.tasks().iter().all(is_over)
     }
 
-    fn has_ended(&self, task: &ManifestId) -> bool {
+    pub(super) fn has_ended(&self, task: &ManifestId) -> bool {
         self.completed.contains_key(task) || self.failed.contains_key(task)
     }
 

@@ -100,6 +100,12 @@ impl Resources {
         self
     }
 
+    /// So many times these amounts.
+    #[must_use]
+    pub(crate) fn repeated(self, count: u32) -> Self {
+        self.map(|_, amount| amount.saturating_mul(count.into()))
+    }
+
     /// With the larger amount of both.
     #[must_use]
     pub(super) fn at_least(mut self, other: &Self) -> Self {
@@ -190,7 +196,7 @@ fn scale(suffix: &str) -> Option<(u128, u128)> {
 }
 
 /// An amount as a person writes it: the shortest form that is exact to a tenth.
-pub(super) fn amount(name: &str, thousandths: u64) -> String {
+pub(crate) fn amount(name: &str, thousandths: u64) -> String {
     const SUFFIXES: [&str; 6] = ["", "Ki", "Mi", "Gi", "Ti", "Pi"];
     let is_bytes =
         ["memory", "ephemeral-storage"].contains(&name) || name.starts_with("hugepages-");

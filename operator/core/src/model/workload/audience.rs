@@ -44,7 +44,7 @@ impl HostOwners {
     }
 
     /// The names, unless any owner is allowed.
-    fn only(&self) -> Option<&BTreeSet<String>> {
+    pub(crate) fn only(&self) -> Option<&BTreeSet<String>> {
         self.0.as_ref().filter(|names| !names.contains("*"))
     }
 

@@ -143,6 +143,7 @@ impl Candidates {
             None => {
                 let same = |before: &Member| {
                     before.attributes == member.attributes
+                        && before.trust.attested == member.trust.attested
                         && before.gateway == member.gateway
                         && (member.gateway.is_none() || before.grants == member.grants)
                 };

@@ -39,13 +39,15 @@ impl Condition {
 /// Has the fields in [`MEMBER_FIELDS`](crate::expression::MEMBER_FIELDS).
 fn subject(name: &MemberName, member: &Member) -> Subject {
     let about = &member.attributes;
+    let attested = &member.trust.attested.lasting.labels;
+    let labels: BTreeMap<_, _> = about.labels.iter().chain(attested).collect();
     Subject::from(&json!({
         "name": name,
         "owner": member.owner,
         "provider": about.provider,
         "region": about.region,
         "jurisdiction": about.jurisdiction,
-        "labels": about.labels,
+        "labels": labels,
         "prices": about.prices,
     }))
 }

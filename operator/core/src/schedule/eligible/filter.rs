@@ -8,6 +8,7 @@ use super::{
     needs::Needs,
 };
 use crate::{
+    attestation::LABEL_PREFIX,
     command::Scheduling,
     grant::{Consent, Refusal, consent},
     id::{MemberName, WorkloadKey},
@@ -47,7 +48,7 @@ pub(crate) struct HostedShare {
 
 impl FilterInput<'_> {
     fn label(&self, key: &str) -> Option<&str> {
-        self.member.label(self.name, key)
+        self.member.lasting_label(self.name, key)
     }
 }
 
@@ -77,6 +78,8 @@ const CHAIN: &[Filter] = &[
     operator_knows,
     // Its owner grants this owner, namespace and all kinds.
     granted,
+    // The federation's rules let it host for other owners.
+    within_rules,
     // The pods meet the pod security level of a guest namespace. Running pods were admitted.
     pods_admitted,
     // Its API server serves all kinds.
@@ -193,6 +196,16 @@ fn granted(input: &FilterInput<'_>) -> Option<Exclusion> {
     Some(Exclusion::new(reason, &refusal.to_string()))
 }
 
+fn within_rules(input: &FilterInput<'_>) -> Option<Exclusion> {
+    let FilterInput { needs, member, .. } = input;
+    (member.owner != needs.owner && member.trust.attested.lasting.is_barred).then(|| {
+        Exclusion::new(
+            "AgainstRules",
+            "it does not match `guestHosts` of the FederationRules, or its attestation expires within a day",
+        )
+    })
+}
+
 fn pods_admitted(input: &FilterInput<'_>) -> Option<Exclusion> {
     let broken = &input.needs.broken_pod_security;
     if input.placed.is_some_and(|share| !share.is_refused) || broken.is_empty() {
@@ -243,19 +256,23 @@ fn kinds_permitted(input: &FilterInput<'_>) -> Option<Exclusion> {
 fn labels_match(input: &FilterInput<'_>) -> Option<Exclusion> {
     let mut wanted = input.needs.labels.iter();
     let (name, value) = wanted.find(|(name, value)| input.label(name) != Some(value.as_str()))?;
-    Some(Exclusion::new(
-        "LabelsDoNotMatch",
-        &format!("its label '{name}' is not '{value}'"),
-    ))
+    Some(mismatch(name, &format!("'{name}' is not '{value}'")))
 }
 
 fn expressions_hold(input: &FilterInput<'_>) -> Option<Exclusion> {
     let mut expressions = input.needs.expressions.iter();
     let broken = expressions.find(|it| !it.accepts(input.label(&it.key)))?;
-    Some(Exclusion::new(
-        "LabelsDoNotMatch",
-        &format!("its label {}", broken.objection()),
-    ))
+    Some(mismatch(&broken.key, &broken.objection()))
+}
+
+fn mismatch(key: &str, objection: &str) -> Exclusion {
+    if !key.starts_with(LABEL_PREFIX) {
+        return Exclusion::new("LabelsDoNotMatch", &format!("its label {objection}"));
+    }
+    let message = format!(
+        "its label {objection}: an issuer in the FederationRules must attest that claim for more than another day"
+    );
+    Exclusion::new("NotAttested", &message)
 }
 
 fn meets_condition(input: &FilterInput<'_>) -> Option<Exclusion> {

@@ -14,6 +14,7 @@ use crate::{
         soft_state::SoftState,
     },
     state::{State, Workload},
+    usage::Team,
 };
 
 /// A copy of the last plan's [`SoftState`], kept only to detect changes.
@@ -64,6 +65,26 @@ impl Planner {
             self.add_with_neighbours(key, &mut due);
         }
         self.sync_soft_state(soft, &mut due);
+        // Each change within a team may change the use of its quota.
+        let quotas = &state.standards.quotas;
+        let mut teams: BTreeSet<_> = changed_keys(&before.standards.quotas, quotas)
+            .cloned()
+            .collect();
+        if !quotas.is_empty() {
+            teams.extend(
+                due.iter()
+                    .map(Team::of)
+                    .filter(|team| quotas.contains_key(team)),
+            );
+        }
+        if !teams.is_empty() {
+            let waiting = self.waiting_for_room.iter();
+            due.extend(
+                waiting
+                    .filter(|key| teams.contains(&Team::of(key)))
+                    .cloned(),
+            );
+        }
         // Grants set the quotas of guests.
         if self.rooms.begin_plan() || has_new_grants {
             due.extend(self.waiting_for_room.iter().cloned());

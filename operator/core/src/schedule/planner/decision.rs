@@ -15,6 +15,7 @@ use crate::{
             desired::{self, DesiredShares},
             jobs, modes,
             preemption::Offers,
+            quota,
             reasons::NO_ROOM,
             standby,
             surge::SurgeBudget,
@@ -22,6 +23,7 @@ use crate::{
         share::ranking,
         soft_state::SoftState,
     },
+    state::QUOTA_EXCEEDED,
     workload::{Demands, Mode, Share},
 };
 
@@ -43,6 +45,11 @@ struct Decision {
     is_over_budget: bool,
     /// The budget that is left for later workloads.
     budget: SurgeBudget,
+}
+
+fn queued(ticket: &Ticket, why: &str) -> String {
+    let position = ticket.ahead + 1;
+    format!("{QUEUED_AT} {position} among its owner's jobs: {why}")
 }
 
 impl Planner {
@@ -67,6 +74,11 @@ impl Planner {
             && decision.diagnosis.unplaced.as_deref() == Some(NO_ROOM)
         {
             decision = self.enqueue(key, soft, decision, ticket);
+        } else if let Some(ticket) = ticket
+            && let Some(why) = &mut decision.diagnosis.unplaced
+            && why.starts_with(QUOTA_EXCEEDED)
+        {
+            *why = queued(ticket, why);
         }
         *budget = decision.budget;
         self.record(key, &decision);
@@ -91,10 +103,7 @@ impl Planner {
                 return queued;
             }
         }
-        let position = ticket.ahead + 1;
-        plain.diagnosis.unplaced = Some(format!(
-            "{QUEUED_AT} {position} among its owner's jobs: {NO_ROOM}"
-        ));
+        plain.diagnosis.unplaced = Some(queued(ticket, NO_ROOM));
         plain
     }
 
@@ -126,7 +135,8 @@ impl Planner {
             (Mode::Single, None) => modes::single(&context),
             (Mode::Single, Some(rules)) => data::primary(&context, rules),
         };
-        let (desired, unplaced) = jobs::restart_cleanly(&context, selection);
+        let selection = jobs::restart_cleanly(&context, selection);
+        let (desired, unplaced) = quota::within_quota(&context, selection);
         let (standbys, lacks_standby) = match workload.spec.data {
             Some(_) => data::follower_rows(&context, &desired),
             None => standby::rows(&context, &desired),

@@ -197,6 +197,24 @@ fn owners_take_turns_and_a_burst_overbooks_no_member() {
 }
 
 #[test]
+fn a_raised_quota_starts_the_waiting_job() {
+    let mut federation = Federation::with_gpus(&[("acme-1", 8)]);
+    let set_quota = |federation: &mut Federation, gpus: u64| {
+        let limits = [("nvidia.com/gpu".to_owned(), gpus * 1_000)].into();
+        let published = [("acme-1".parse().unwrap(), limits)].into();
+        let team = crate::usage::Team::of(&key("acme/lab/a"));
+        federation.state.standards.quotas.insert(team, published);
+    };
+    set_quota(&mut federation, 1);
+    federation.submit("acme/lab/a", &job(1));
+    assert_eq!(federation.starts(), "a in acme-1");
+    federation.submit("acme/lab/b", &job(1));
+    assert_eq!(federation.position("acme/lab/b").unwrap(), "1");
+    set_quota(&mut federation, 2);
+    assert_eq!(federation.starts(), "b in acme-1");
+}
+
+#[test]
 fn a_job_that_fits_nowhere_blocks_no_smaller_job() {
     let mut federation = Federation::with_gpus(&[("acme-1", 1)]);
     federation.submit(TUNE, &job(8));

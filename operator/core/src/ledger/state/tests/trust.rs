@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Members 1 to 3 of the owners acme, beta and gamma vote. The founder has invited the others.
-fn three_owners() -> Ledger {
+pub(super) fn three_owners() -> Ledger {
     let mut ledger = Ledger::of(1);
     ledger.state.level = Level::TRUST;
     accepted(ledger.ask(
