@@ -16,7 +16,8 @@ pub fn root() -> PathBuf {
 }
 
 /// The build directory that contains the running program, or the default one if the program is in none.
-pub(crate) fn target_dir() -> PathBuf {
+#[must_use]
+pub fn target_dir() -> PathBuf {
     let from_program = std::env::current_exe().ok().and_then(|program| {
         program
             .ancestors()

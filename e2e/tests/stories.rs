@@ -94,6 +94,8 @@ mod seven;
 mod shapes;
 #[path = "single.rs"]
 mod single;
+#[path = "standards.rs"]
+mod standards;
 #[path = "standby.rs"]
 mod standby;
 #[path = "surge.rs"]
