@@ -6,7 +6,6 @@ use hanse_core::{
     attestation::{Attested, LABEL_PREFIX, Rules},
     command::Command,
     id::{MemberName, PrivateKey},
-    state::State,
 };
 use serde_json::json;
 
@@ -26,13 +25,12 @@ impl Simulation<'_> {
         self.until(RESTS_WITHIN, "at rest", rest::not_at_rest)?;
         let subject = self.attest_the_founder()?;
         let label = format!("{LABEL_PREFIX}{CLAIM}");
-        let has_label = |state: &State| {
-            let member = state.members.get(&subject);
+        let has_label = |run: &Self| {
+            let state = run.newest_state();
+            let member = state.as_ref().and_then(|state| state.members.get(&subject));
             member.is_some_and(|member| member.label(&subject, &label).is_some())
         };
-        self.step_until("the member is attested", |run| {
-            run.scene.states().values().all(|state| has_label(state))
-        })?;
+        self.step_until("the member is attested", has_label)?;
 
         let leader = self.scene.leader().ok_or("no voter leads")?;
         self.operators[&leader]
@@ -42,7 +40,7 @@ impl Simulation<'_> {
         let ends = self.sim.elapsed() + AHEAD_FOR;
         while self.sim.elapsed() < ends {
             self.step()?;
-            if !self.scene.states().values().all(|state| has_label(state)) {
+            if !has_label(self) {
                 return Err(format!(
                     "the clock of {leader} has let an attestation expire"
                 ));
@@ -54,19 +52,12 @@ impl Simulation<'_> {
         for operator in self.operators.values() {
             operator.is_ahead.store(true, Ordering::Relaxed);
         }
-        self.step_until("the attestation expires", |run| {
-            !run.scene.states().values().any(|state| has_label(state))
-        })
+        self.step_until("the attestation expires", |run| !has_label(run))
     }
 
     /// Has all members vote for an issuer, and hand in its attestation. Returns the attested member.
     fn attest_the_founder(&mut self) -> Result<MemberName, String> {
-        let state = self
-            .scene
-            .states()
-            .into_values()
-            .next()
-            .ok_or("no replica runs")?;
+        let state = self.newest_state().ok_or("no replica runs")?;
         let federation = state.federation.ok_or("nothing is founded")?;
         let mut members = state.members.iter();
         let founder = members.find(|(_, member)| member.sponsor.is_none());

@@ -134,7 +134,7 @@ impl Simulation<'_> {
     }
 
     /// The liar changes only slices, so every replica is honest.
-    fn newest_state(&self) -> Option<Arc<State>> {
+    pub(super) fn newest_state(&self) -> Option<Arc<State>> {
         let states = self.scene.states();
         states.into_values().max_by_key(|state| state.index)
     }
