@@ -479,7 +479,9 @@ async fn a_job_that_succeeded_never_runs_again(fleet: &mut Fleet) -> Result<()> 
     fleet
         .apply_yaml(HOME, &workload("pay", "jobs", pinned, &[&job]))
         .await?;
-    fleet.await_ready(HOME, "pay", "jobs").await?;
+    fleet
+        .await_words(HOME, "pay", "jobs", "has no node")
+        .await?;
 
     let anywhere = r#"{"spec":{"placement":{"require":{"matchLabels":null}}}}"#;
     for name in ["kept", "pay"] {

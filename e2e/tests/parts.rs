@@ -32,15 +32,22 @@ pub(super) async fn each_member_runs_a_part(fleet: &Fleet, home: &str) -> Result
     fleet.apply_yaml(home, &job("render", "")).await?;
     let stuck = job("paint", "nodeSelector: {no: node},");
     fleet.apply_yaml(home, &stuck).await?;
+    fleet.await_ready(home, "render", "parts").await?;
+    fleet
+        .await_words(home, "paint", "parts", "has no node")
+        .await?;
     for name in ["render", "paint"] {
-        fleet.await_ready(home, name, "parts").await?;
-        let found = parts(fleet, name).await?;
-        let mut hosts: Vec<_> = found.iter().flat_map(BTreeMap::keys).collect();
-        hosts.sort_unstable();
-        ensure!(
-            hosts == ["bergen", "lubeck", "riga"],
-            "{name} has {found:?}"
-        );
+        await_condition("each member has a part", SOON, async || {
+            let found = parts(fleet, name).await?;
+            let mut hosts: Vec<_> = found.iter().flat_map(BTreeMap::keys).collect();
+            hosts.sort_unstable();
+            ensure!(
+                hosts == ["bergen", "lubeck", "riga"],
+                "{name} has {found:?}"
+            );
+            Ok(())
+        })
+        .await?;
     }
     for number in ["0", "1", "2"] {
         let job = format!("job/render-{number}");
