@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use serde_json::Value;
 
 use super::{
-    Manifest, PARTS_ANNOTATION, Runs, SpecError, Stop, WorkloadSpec, templates::Templates,
+    Manifest, PARTS_ANNOTATION, Runs, STOP_ANNOTATION, SpecError, Stop, WorkloadSpec,
+    templates::Templates,
 };
 use crate::{id::Namespace, json::Json, level::Level};
 
@@ -82,10 +83,12 @@ impl WorkloadSpec {
         ))
     }
 
-    /// Checks the counts of jobs, and whether their volumes can be copied.
+    /// Checks the counts of jobs, and whether their volumes survive a stop and can be copied.
     pub(super) fn check_jobs(&self) -> Result<(), SpecError> {
+        let may_stop = self.suspend || self.stops_with_lease();
         for manifest in &self.manifests {
-            if let Some(problem) = manifest.count_problem() {
+            let stop_problem = manifest.stop_problem().filter(|_| may_stop);
+            if let Some(problem) = manifest.count_problem().or(stop_problem) {
                 let object = manifest.to_string();
                 return Err(SpecError::Job { object, problem });
             }
@@ -126,6 +129,17 @@ impl Manifest {
         let pods: u64 = found.iter().map(|template| u64::from(template.pods)).sum();
         (pods > MAX_PODS && kind.has_nested_pods())
             .then(|| format!("has more than {MAX_PODS} pods: lower the counts in its `spec`"))
+    }
+
+    /// A stop deletes a `JobSet`, whose controller then deletes the claims that it has made.
+    fn stop_problem(&self) -> Option<String> {
+        let mut policies = self.object()["spec"]["volumeClaimPolicies"].parts();
+        let loses_claims = self.group_kind().runs() == Runs::CustomJob
+            && self.annotation(STOP_ANNOTATION).is_none()
+            && policies.any(|policy| policy["retentionPolicy"]["whenDeleted"] != "Retain");
+        loses_claims.then(|| {
+            "would lose its claims when it is stopped: set `retentionPolicy.whenDeleted: Retain` in `spec.volumeClaimPolicies`, or put the claims into `manifests`".to_owned()
+        })
     }
 
     fn copy_problem(&self) -> Option<&'static str> {

@@ -184,3 +184,21 @@ fn a_stored_job_gets_the_edition_with_its_next_edit() {
     written.choose_edition(Some(&stored), Level::JOBS);
     assert!(written.is_job());
 }
+
+#[test]
+fn a_job_set_that_would_lose_its_claims_is_never_stopped() {
+    let check = |mode, suspend, policy: Value| {
+        let mut manifest = job_set(1, 1, &template(1));
+        manifest["spec"]["volumeClaimPolicies"] = json!([policy]);
+        let mut spec = spec(Mode::Divided, &[manifest]);
+        (spec.placement.mode, spec.suspend) = (mode, suspend);
+        spec.check_as_author().map_err(|error| error.to_string())
+    };
+    let retain = json!({"retentionPolicy": {"whenDeleted": "Retain"}});
+    for (mode, suspend) in [(Mode::Single, false), (Mode::Divided, true)] {
+        let why = check(mode, suspend, json!({})).unwrap_err();
+        assert!(why.contains("whenDeleted: Retain"), "{why}");
+        assert_eq!(check(mode, suspend, retain.clone()), Ok(()));
+    }
+    assert_eq!(check(Mode::Divided, false, json!({})), Ok(()));
+}
