@@ -13,7 +13,7 @@
 //! They share [`convert`] for the types of the CRDs, [`level`] for the federation's level, and [`answered`] for the pause
 //! before a rejected command is proposed again.
 //!
-//! Not here: status. `report` writes the status of a workload; it receives the problems of objects through
+//! Not here: status, except that of rules and quotas. `report` writes the status of a workload; it receives the problems of objects through
 //! [`problems`].
 
 use std::collections::BTreeSet;
