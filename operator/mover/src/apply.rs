@@ -6,14 +6,16 @@ use anyhow::{Result, bail};
 use rustic_core::Id;
 
 use crate::{
+    fingerprints::{Baseline, Fingerprints},
     gaps::Gaps,
     identity::{Content, Identity, Position, name_hash},
     overwrite::{self, Offer},
     problem,
-    restore::restore,
+    restore::{Base, restore},
     state::{Arriving, Received, State},
     store::Store,
-    tree, volume,
+    validation::KnownTrees,
+    volume,
 };
 
 /// A transferred copy, with the primary's word about it.
@@ -26,8 +28,20 @@ pub(crate) struct Delivery {
     pub discard: Option<u64>,
 }
 
+/// The results of a follower's earlier copies, which spare the next copy the unchanged directories.
+#[derive(Default)]
+pub(crate) struct Memory {
+    trees: KnownTrees,
+    baseline: Option<Baseline>,
+}
+
 /// Validates and restores a copy, and returns the files that it lacks. After a failed restore, the volumes return to the last good copy.
-pub(crate) fn apply(store: &mut Store, volumes: &Path, delivery: Delivery) -> Result<Gaps> {
+pub(crate) fn apply(
+    store: &mut Store,
+    volumes: &Path,
+    delivery: Delivery,
+    memory: &mut Memory,
+) -> Result<Gaps> {
     let Delivery { copy, discard, .. } = delivery;
     let has_history = delivery.position.is_some();
     let position = delivery
@@ -44,7 +58,13 @@ pub(crate) fn apply(store: &mut Store, volumes: &Path, delivery: Delivery) -> Re
     let repository = store.indexed()?;
     // Without a copy to return to, damage must show before the first write.
     let is_irreversible = base.is_none() && volume::has_files(volumes)?;
-    let outline = tree::validate(&repository, copy.snapshot, volumes, is_irreversible)?;
+    memory
+        .trees
+        .check_store(&store.files)
+        .map_err(problem::of_store)?;
+    let outline = memory
+        .trees
+        .validate(&repository, copy.snapshot, volumes, is_irreversible)?;
     for volume in volume::list(volumes)? {
         if outline.volumes.get(&volume.name) == Some(&0) && !volume.is_empty()? {
             bail!(
@@ -63,7 +83,14 @@ pub(crate) fn apply(store: &mut Store, volumes: &Path, delivery: Delivery) -> Re
         gaps: delivery.gaps,
         files: outline.files,
     };
-    let base = base.map(|good| good.snapshot);
+    let (baseline, fingerprints) = (memory.baseline.take(), Fingerprints::take(volumes));
+    let base = base.map(|good| Base {
+        snapshot: good.snapshot,
+        baseline: baseline
+            .as_ref()
+            .filter(|found| found.snapshot == good.snapshot),
+        fingerprints: &fingerprints,
+    });
     store.update(|state| {
         state.dataset = Some(copy.dataset);
         state.good = state
@@ -76,6 +103,9 @@ pub(crate) fn apply(store: &mut Store, volumes: &Path, delivery: Delivery) -> Re
     store.update(|state| state.discarded = discard.or(state.discarded))?;
     let restored = restore(&repository, copy.snapshot, base, volumes, &arriving.gaps);
     drop(repository);
+    if restored.as_ref().is_ok_and(Gaps::is_empty) {
+        memory.baseline = Some(fingerprints.baseline(copy.snapshot));
+    }
     conclude(store, volumes, (copy, arriving), restored)
 }
 

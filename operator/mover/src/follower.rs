@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use crate::{
     Paths,
-    apply::{self, Delivery},
+    apply::{self, Delivery, Memory},
     gaps::Gaps,
     identity::{Content, Position},
     older::{self, Listed, Reason},
@@ -31,6 +31,7 @@ pub struct Follower {
     has_inspected: bool,
     /// Whether this process has tried to put the files of a former primary into the store.
     has_seeded: bool,
+    memory: Memory,
 }
 
 impl Follower {
@@ -45,6 +46,7 @@ impl Follower {
             delivered: None,
             has_inspected: false,
             has_seeded: false,
+            memory: Memory::default(),
         })
     }
 
@@ -92,7 +94,7 @@ impl Follower {
         if is_wanted {
             self.has_seeded = true;
             archive(
-                self.store.repository()?,
+                &self.store.target()?,
                 &Scan::new(volumes, None),
                 None,
                 volumes,
@@ -140,7 +142,7 @@ impl Follower {
         {
             contain(|| rewind::save_volumes(store, volumes, epoch))?;
         }
-        let gaps = contain(|| apply::apply(store, volumes, delivery))?;
+        let gaps = contain(|| apply::apply(store, volumes, delivery, &mut self.memory))?;
         if let Err(error) = self.thin_out() {
             tracing::warn!(error = problem::message(&error), "cannot drop older copies");
         }

@@ -13,6 +13,7 @@ use rustic_core::{Id, ReadSource, TreeId, repofile::SnapshotFile};
 
 use crate::{
     Paths,
+    fingerprints::Fingerprints,
     gaps::Gaps,
     handshake,
     identity::Position,
@@ -24,9 +25,11 @@ use crate::{
     problem,
     protocol::{Call, Request},
     remote::{self, REPLY_PATIENCE},
-    scan::Scan,
+    reuse::{Baselines, Reuse},
+    scan::{Scan, Scanned},
     snapshot::Snapshots,
     source::{Finished, Source},
+    store::archive,
     volume,
 };
 
@@ -38,6 +41,10 @@ const MAX_CONNECTIONS: usize = 64;
 const MAX_PASSES: usize = 4;
 /// The files that change during a pass of this length fit into a pause.
 const SHORT_PASS: Duration = Duration::from_secs(30);
+/// A pass holds up to 1.7 KB for each entry of a directory. With a larger directory than this, the followers take turns.
+const LARGE_DIRECTORY: usize = 50_000;
+/// The wait for a turn, so that a slow follower does not stop the copies of the others.
+const TURN_PATIENCE: Duration = Duration::from_mins(2);
 
 /// A primary that serves followers until the process ends.
 pub struct Primary {
@@ -50,6 +57,9 @@ struct Served {
     paths: Paths,
     source: Mutex<Source>,
     pauses: Pauses,
+    baselines: Mutex<Baselines>,
+    /// Held by the pass that reads a large directory.
+    turn: Mutex<()>,
     /// `None` unless copies are made from snapshots.
     snapshots: Option<Arc<Snapshots>>,
 }
@@ -69,6 +79,8 @@ impl Primary {
         let served = Arc::new(Served {
             source: Mutex::new(Source::take_over(&paths)?),
             pauses: Pauses::default(),
+            baselines: Mutex::default(),
+            turn: Mutex::default(),
             snapshots,
             paths,
         });
@@ -190,9 +202,7 @@ impl Copying<'_> {
         let reads_all = is_last && volume::hides_mapped_writes(&self.served.paths.volumes)?;
         let (mut parent, mut passes) = (self.request.parent.filter(|_| !reads_all), 0);
         loop {
-            let scan = self.scan();
-            let snapshot = self.send(&scan, parent);
-            let (scanned, snapshot) = (scan.finish()?, snapshot?);
+            let (scanned, snapshot) = self.send_changes(parent)?;
             (parent, passes) = (Some(*snapshot.id), passes + 1);
             if !(scanned.gaps.is_busy || scanned.has_lost_entry) || passes == MAX_PASSES {
                 return Ok(Made {
@@ -203,6 +213,33 @@ impl Copying<'_> {
                 });
             }
         }
+    }
+
+    /// One pass over the directories that have changed since `parent`.
+    fn send_changes(&self, parent: Option<Id>) -> Result<(Scanned, SnapshotFile)> {
+        let Served {
+            paths,
+            baselines,
+            turn,
+            ..
+        } = self.served;
+        let scan = self.scan();
+        let fingerprints = Arc::new(Fingerprints::take(&paths.volumes));
+        let is_large = fingerprints.most_entries > LARGE_DIRECTORY;
+        let _turn = is_large.then(|| turn.try_lock_for(TURN_PATIENCE));
+        let repository = Arc::new(remote::open(self.link, self.request)?);
+        let baseline = parent.and_then(|parent| baselines.lock().take(parent));
+        let scan = scan.reusing(baseline.map(|baseline| Reuse {
+            repository: repository.clone(),
+            baseline,
+            fingerprints: fingerprints.clone(),
+        }));
+        let snapshot = archive(&repository, &scan, parent, &paths.volumes);
+        let (scanned, snapshot) = (scan.finish()?, snapshot?);
+        if scanned.gaps.is_empty() {
+            baselines.lock().add(fingerprints.baseline(*snapshot.id));
+        }
+        Ok((scanned, snapshot))
     }
 
     fn of_one_moment(&self) -> Result<Made> {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use jiff::{SignedDuration, Timestamp};
-use ring::digest::{Context, SHA256};
+use twox_hash::XxHash3_128;
 
 use crate::store::CHUNK_BYTES;
 
@@ -54,7 +54,8 @@ pub(crate) struct Reader {
     size: u64,
     /// The ctime before the read; `None` if a write may leave it unchanged.
     ctime: Option<Timestamp>,
-    hash: Option<Context>,
+    /// It guards against accidents only, since the application owns the bytes.
+    hash: Option<Box<XxHash3_128>>,
     offset: u64,
     has_ended: bool,
 }
@@ -71,7 +72,7 @@ impl Reader {
             file,
             size,
             ctime: is_settled(ctime, now).then_some(ctime),
-            hash: is_recent.then(|| Context::new(&SHA256)),
+            hash: is_recent.then(Box::default),
             offset: 0,
             has_ended: false,
         })
@@ -90,7 +91,7 @@ impl Reader {
             return Ok(false);
         };
         await_writes(&self.file);
-        let (mut second, mut offset) = (Context::new(&SHA256), 0);
+        let (mut second, mut offset) = (XxHash3_128::new(), 0);
         let room =
             |bytes: u64| usize::try_from(bytes).map_or(CHUNK_BYTES, |left| left.min(CHUNK_BYTES));
         let mut buffer = vec![0; room(self.offset)];
@@ -101,10 +102,10 @@ impl Reader {
             if length == 0 {
                 return Ok(false);
             }
-            second.update(&buffer[..length]);
+            second.write(&buffer[..length]);
             offset += length as u64;
         }
-        Ok(first.finish().as_ref() == second.finish().as_ref())
+        Ok(first.finish_128() == second.finish_128())
     }
 }
 
@@ -116,7 +117,7 @@ impl Read for Reader {
         let length = self.file.read_at(buffer, self.offset)?;
         self.offset += length as u64;
         if let Some(hash) = &mut self.hash {
-            hash.update(&buffer[..length]);
+            hash.write(&buffer[..length]);
         }
         self.has_ended = length == 0;
         if self.offset > self.size + MAX_GROWTH_BYTES || self.has_ended && !self.is_whole()? {

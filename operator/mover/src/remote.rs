@@ -5,14 +5,14 @@ use std::{path::Path, sync::Arc, time::Duration};
 use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rustic_core::{Credentials, FileType, Id, ReadSource, repofile::SnapshotFile};
+use rustic_core::{Credentials, FileType, Id, ReadSource, Repository, repofile::SnapshotFile};
 
 use crate::{
     backend::{self, Files},
     link::Link,
     problem::of_rustic,
     protocol::{Call, Range, Reply, Request},
-    store::archive,
+    store::{Target, archive},
 };
 
 /// The wait for a living follower's answer: a write and an fsync on a disk that stalls.
@@ -29,10 +29,15 @@ pub(crate) fn send<S>(
 where
     S: ReadSource<Open: Send, Iter: Send> + 'static,
 {
-    let repository = backend::repository(Remote::new(link.clone()))?
+    archive(&open(link, request)?, files, parent, volumes)
+}
+
+/// The repository of the follower that has sent `request`.
+pub(crate) fn open(link: &Arc<Link>, request: &Request) -> Result<Target> {
+    backend::repository(Remote::new(link.clone()))?
         .open(&Credentials::Masterkey(request.key.clone()))
-        .map_err(of_rustic)?;
-    archive(repository, files, parent, volumes)
+        .and_then(Repository::to_indexed_ids)
+        .map_err(of_rustic)
 }
 
 pub(crate) struct Remote {

@@ -23,6 +23,7 @@ use rustix::io::Errno;
 
 use crate::{
     attributes, content, disk,
+    fingerprints::{Baseline, Fingerprints},
     gaps::Gaps,
     problem::{self, Cause},
     store::Indexed,
@@ -37,24 +38,34 @@ const FILE_ACCESS: u32 = 0o600;
 /// Leaves room for a name within the 4,096 bytes that a path may have.
 const MAX_PATH_BYTES: usize = 3 << 10;
 
-/// Restores and syncs a snapshot. `base` is a snapshot that the volumes equal now; without it, every file is read and compared.
+/// A snapshot that the volumes equal now.
+#[derive(Clone, Copy)]
+pub(crate) struct Base<'a> {
+    pub snapshot: Id,
+    /// The fingerprints from before the restore of that snapshot. Without them, every directory is compared.
+    pub baseline: Option<&'a Baseline>,
+    pub fingerprints: &'a Fingerprints,
+}
+
+/// Restores and syncs a snapshot. Without a `base`, every file is read and compared.
 /// The entries in `gaps` stay as they are. Returns these gaps, with the entries that this file system does not take.
 pub(crate) fn restore(
     repository: &Indexed,
     snapshot: Id,
-    base: Option<Id>,
+    base: Option<Base<'_>>,
     volumes: &Path,
     gaps: &Gaps,
 ) -> Result<Gaps> {
     let pass = |base, only_shrink| {
         let mut walk = Walk {
             repository,
+            base,
             only_shrink,
             gaps: gaps.clone(),
             links: BTreeMap::new(),
             kept: BTreeSet::new(),
         };
-        problem::contain(|| walk.each_volume(snapshot, base, volumes))
+        problem::contain(|| walk.each_volume(snapshot, volumes))
             .map(|()| walk.gaps)
             .map_err(|error| problem::classify(error, Cause::VolumeFull, Cause::VolumeFailed))
     };
@@ -103,6 +114,7 @@ impl Place {
 /// One pass through the volumes.
 struct Walk<'a> {
     repository: &'a Indexed,
+    base: Option<Base<'a>>,
     /// The walk frees room and writes nothing.
     only_shrink: bool,
     gaps: Gaps,
@@ -113,12 +125,14 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    fn each_volume(&mut self, snapshot: Id, base: Option<Id>, volumes: &Path) -> Result<()> {
+    fn each_volume(&mut self, snapshot: Id, volumes: &Path) -> Result<()> {
         let repository = self.repository;
         let top = |snapshot| tree::entries(repository, tree::root(repository, snapshot)?, 0);
-        let base = base.and_then(|base| top(base).ok()).unwrap_or_default();
-        for (name, node) in top(snapshot)? {
-            tree::check_mount_point(volumes, &name, &node)?;
+        let base = self.base.and_then(|base| top(base.snapshot).ok());
+        let base = base.unwrap_or_default();
+        for node in top(snapshot)?.nodes() {
+            let name = node.name().into_owned();
+            tree::check_mount_point(volumes, &name, node)?;
             let place = Place {
                 path: volumes.join(&name),
                 name: name.clone().into(),
@@ -126,10 +140,10 @@ impl Walk<'_> {
             };
             self.links.clear();
             self.kept.clear();
-            self.directory(&place, &node, base.get(&name), 1)?;
+            self.directory(&place, node, base.get(&name), 1)?;
             // A mount point may belong to the storage driver.
-            _ = attributes::apply_extended(&place.path, &node);
-            _ = attributes::apply(&place.path, &node);
+            _ = attributes::apply_extended(&place.path, node);
+            _ = attributes::apply(&place.path, node);
             disk::sync_file_system(&place.path)?;
         }
         Ok(())
@@ -142,22 +156,26 @@ impl Walk<'_> {
         base: Option<&Node>,
         depth: usize,
     ) -> Result<()> {
-        let wanted = tree::entries(self.repository, tree::subtree(node)?, depth)?;
         let is_unchanged = base.is_some_and(|base| base.subtree == node.subtree);
+        if is_unchanged && self.is_untouched(&place.path) {
+            return Ok(());
+        }
+        let wanted = tree::entries(self.repository, tree::subtree(node)?, depth)?;
         let changed_base = base
             .filter(|_| !is_unchanged)
             .and_then(|base| tree::entries(self.repository, base.subtree?, depth).ok())
             .unwrap_or_default();
         let base = if is_unchanged { &wanted } else { &changed_base };
         let stays = |name: &OsStr| {
-            wanted.contains_key(name)
+            wanted.get(name).is_some()
                 || tree::is_ignored(name, depth)
                 || self.gaps.keeps(&place.name.join(name))
         };
         remove_extras(&place.path, &stays).with_context(|| place.name.display().to_string())?;
         let directory = place.shortened()?;
-        for (name, node) in &wanted {
-            let (place, base) = (directory.join(name), base.get(name));
+        for node in wanted.nodes() {
+            let name = node.name();
+            let (place, base) = (directory.join(&name), base.get(&name));
             let shown = || place.name.display().to_string();
             let exists = match self.entry(&place, node, base) {
                 Err(error) if is_foreign_name(&error) => {
@@ -174,6 +192,20 @@ impl Walk<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Whether nothing below a directory has changed since the restore of the base began.
+    fn is_untouched(&self, directory: &Path) -> bool {
+        let Some(Base {
+            baseline: Some(baseline),
+            fingerprints,
+            ..
+        }) = self.base
+        else {
+            return false;
+        };
+        fs::symlink_metadata(directory)
+            .is_ok_and(|found| fingerprints.unchanged(inode(&found), baseline).is_some())
     }
 
     fn attributes(&mut self, place: &Place, node: &Node, base: Option<&Node>) -> io::Result<()> {

@@ -10,7 +10,7 @@ use crate::{
     older::{self, Listed, Older, Reason, Retention, seconds},
     scan::Scan,
     store::{Store, archive},
-    tree, upkeep, volume,
+    upkeep, validation, volume,
 };
 
 /// The owner's order to start with an older copy.
@@ -65,7 +65,7 @@ pub fn save_database(paths: &Paths, epoch: u64) -> Result<()> {
 
 fn archive_volumes(store: &Store, volumes: &Path) -> Result<Older> {
     let scan = Scan::new(volumes, None);
-    let snapshot = archive(store.repository()?, &scan, None, volumes)
+    let snapshot = archive(&store.target()?, &scan, None, volumes)
         .context("cannot save the files that are to be replaced")
         .with_context(|| store.cause_of_failure())?;
     let gaps = scan.gaps()?;
@@ -73,7 +73,7 @@ fn archive_volumes(store: &Store, volumes: &Path) -> Result<Older> {
         gaps.is_empty(),
         "cannot save the files that are to be replaced: {gaps}"
     );
-    let outline = tree::validate(&store.indexed()?, *snapshot.id, volumes, true)?;
+    let outline = validation::validate(&store.indexed()?, *snapshot.id, volumes, true)?;
     let listed = Listed {
         as_of: seconds(SystemTime::now()),
         files: outline.files,
@@ -116,7 +116,7 @@ pub(crate) fn rewind(paths: &Paths, order: Rewind) -> Result<()> {
         "the store no longer has the copy to rewind to, so the volumes are not served; \
          start them as they are with `kubectl hanse promote`",
     )?;
-    let outline = tree::validate(&store.indexed()?, copy.snapshot, &paths.volumes, true)?;
+    let outline = validation::validate(&store.indexed()?, copy.snapshot, &paths.volumes, true)?;
     store.update(|state| {
         let current = state.outgoing(outline.files);
         state.older.extend(current.map(|mut current| {

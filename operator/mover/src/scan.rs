@@ -17,7 +17,7 @@ use anyhow::{Result, bail, ensure};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use rustic_core::{
-    ReadSource, ReadSourceEntry, ReadSourceOpen, RusticResult,
+    ReadSource, ReadSourceEntry, ReadSourceOpen, RusticResult, TreeId,
     repofile::{Metadata, Node, NodeType},
 };
 use rustix::{
@@ -31,6 +31,7 @@ use crate::{
     link::Link,
     mode,
     reader::{self, Reader, Torn},
+    reuse::{Parent, Plan, Reuse},
     survey::{self, Inode},
     tree::{MAX_DEPTH, is_ignored},
     xattrs,
@@ -46,6 +47,8 @@ pub(crate) struct Scan {
     /// The follower, unless the copy goes into the own store.
     link: Option<Arc<Link>>,
     start: SystemTime,
+    /// `None` if the pass visits every entry.
+    reuse: Option<Arc<Reuse>>,
     found: Arc<Mutex<Found>>,
 }
 
@@ -77,7 +80,16 @@ impl Scan {
             volumes: volumes.into(),
             link,
             start: SystemTime::now(),
+            reuse: None,
             found: Arc::default(),
+        }
+    }
+
+    /// Makes the pass skip unchanged directories. The fingerprints of `reuse` were taken after this scan was created.
+    pub(crate) fn reusing(self, reuse: Option<Reuse>) -> Self {
+        Self {
+            reuse: reuse.map(Arc::new),
+            ..self
         }
     }
 
@@ -149,7 +161,9 @@ impl ReadSource for Scan {
     }
 
     fn entries(&self) -> Walk {
-        let root = File::open(&self.volumes).and_then(|root| Level::list(root, PathBuf::new()));
+        let parent = self.reuse.as_deref().map(Reuse::root).unwrap_or_default();
+        let root =
+            File::open(&self.volumes).and_then(|root| Level::list(root, PathBuf::new(), parent));
         let levels = root
             .inspect_err(|error| self.note(Path::new(""), error))
             .into_iter()
@@ -166,10 +180,11 @@ struct Level {
     directory: Arc<File>,
     path: PathBuf,
     names: vec::IntoIter<OsString>,
+    parent: Parent,
 }
 
 impl Level {
-    fn list(directory: File, path: PathBuf) -> io::Result<Self> {
+    fn list(directory: File, path: PathBuf, parent: Parent) -> io::Result<Self> {
         let mut names = Vec::new();
         for entry in Dir::read_from(&directory)? {
             names.push(OsStr::from_bytes(entry?.file_name().to_bytes()).to_owned());
@@ -181,6 +196,7 @@ impl Level {
             directory: Arc::new(directory),
             path,
             names: names.into_iter(),
+            parent,
         })
     }
 }
@@ -241,6 +257,8 @@ impl Walk {
         };
         let mut found = self.scan.found.lock();
         found.newest = found.newest.max(node.meta.mtime);
+        // rustic_core 0.13 enters a directory that comes with its own path. With the path of its parent, the node keeps its tree.
+        let path = node.subtree.and_then(|_| path.parent()).unwrap_or(path);
         Ok(Some(ReadSourceEntry {
             path: path.to_owned(),
             node,
@@ -263,7 +281,7 @@ impl Walk {
             }
             let mut node = node(name, NodeType::Dir, &stat);
             xattrs::record(&file, &mut node)?;
-            self.levels.push(Level::list(file, path.to_owned())?);
+            node.subtree = self.enter(file, name, path, (found.dev(), found.ino()))?;
             return Ok((node, None));
         }
         if !found.is_file() {
@@ -280,6 +298,33 @@ impl Walk {
             size: found.len(),
         };
         Ok((node, Some(unread)))
+    }
+
+    /// Lists a directory, or returns its tree if nothing in it has changed since the parent snapshot.
+    fn enter(
+        &mut self,
+        directory: File,
+        name: &OsStr,
+        path: &Path,
+        inode: Inode,
+    ) -> io::Result<Option<TreeId>> {
+        let plan = match (&self.scan.reuse, self.levels.last_mut()) {
+            (Some(reuse), Some(level)) => reuse.plan(&mut level.parent, name, inode),
+            (None, _) | (_, None) => Plan::Walk(Parent::default()),
+        };
+        match plan {
+            Plan::Reuse(tree, unchanged) => {
+                let mut found = self.scan.found.lock();
+                found.files.extend(unchanged.files);
+                found.newest = found.newest.max(Some(unchanged.newest));
+                Ok(Some(tree))
+            }
+            Plan::Walk(parent) => {
+                let level = Level::list(directory, path.to_owned(), parent)?;
+                self.levels.push(level);
+                Ok(None)
+            }
+        }
     }
 }
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use aes256ctr_poly1305aes::{Aes256CtrPoly1305Aes, aead::Aead};
 use anyhow::{Result, anyhow};
 use rustic_core::{
-    BackupOptions, Credentials, FileType, Id, IndexedFullStatus, KeyOptions, OpenStatus,
-    ParentOptions, ReadSource, Repository,
+    BackupOptions, Credentials, FileType, Id, IndexedFullStatus, IndexedIdsStatus, KeyOptions,
+    OpenStatus, ParentOptions, ReadSource, Repository,
     repofile::{Chunker, ConfigFile, KeyFile, MasterKey, SnapshotFile},
 };
 
@@ -37,6 +37,8 @@ const PACK_BYTES: u32 = 8 << 20;
 const COMPRESSION: i32 = 1;
 
 pub(crate) type Indexed = Repository<IndexedFullStatus>;
+/// A repository that takes a snapshot. Its index has only the ids of the chunks.
+pub(crate) type Target = Repository<IndexedIdsStatus>;
 
 pub(crate) struct Store {
     directory: PathBuf,
@@ -96,6 +98,10 @@ impl Store {
         }
     }
 
+    pub(crate) fn target(&self) -> Result<Target> {
+        self.repository()?.to_indexed_ids().map_err(of_rustic)
+    }
+
     pub(crate) fn indexed(&self) -> Result<Indexed> {
         self.repository()?.to_indexed().map_err(damaged)
     }
@@ -103,7 +109,7 @@ impl Store {
 
 /// Makes a snapshot of the `files` below `volumes`. It reads the files that differ from `parent`.
 pub(crate) fn archive<S>(
-    repository: Repository<OpenStatus>,
+    repository: &Target,
     files: &S,
     parent: Option<Id>,
     volumes: &Path,
@@ -118,7 +124,6 @@ where
         // rustic_core 0.13 compares inode numbers only with this option set. They tell swapped directories apart.
         .ignore_inode(true);
     let options = BackupOptions::default().no_scan(true).parent_opts(parent);
-    let repository = repository.to_indexed_ids().map_err(of_rustic)?;
     repository
         .archive(
             &options,

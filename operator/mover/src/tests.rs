@@ -11,6 +11,7 @@ mod older;
 mod release;
 mod snapshots;
 mod status;
+mod unchanged;
 mod wire;
 
 use std::{

@@ -1,13 +1,6 @@
-//! Reads and validates the untrusted tree of a copy.
+//! Reads the untrusted tree of a copy.
 
-use std::{
-    collections::BTreeMap,
-    ffi::{OsStr, OsString},
-    fs,
-    os::unix::ffi::OsStrExt,
-    path::Path,
-    time::SystemTime,
-};
+use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt, path::Path};
 
 use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
@@ -23,10 +16,21 @@ use crate::{
 
 /// The nesting of directories. Each level takes a stack frame on a follower and a descriptor on a primary.
 pub(crate) const MAX_DEPTH: usize = 256;
-/// The entries of a copy, about the inodes of a terabyte of ext4. Shared subtrees could otherwise multiply without end.
-const MAX_ENTRIES: usize = 64 << 20;
 
-pub(crate) type Entries = BTreeMap<OsString, Node>;
+/// The nodes of a directory, by name. A map would take twice the memory.
+#[derive(Default)]
+pub(crate) struct Entries(Vec<Node>);
+
+impl Entries {
+    pub(crate) fn get(&self, name: &OsStr) -> Option<&Node> {
+        let position = self.0.binary_search_by(|node| (*node.name()).cmp(name));
+        self.0.get(position.ok()?)
+    }
+
+    pub(crate) fn nodes(&self) -> &[Node] {
+        &self.0
+    }
+}
 
 /// The directory with the marker, in a volume without extended attributes.
 pub(crate) const MARKER_DIRECTORY: &str = ".hanse-data";
@@ -48,25 +52,31 @@ pub(crate) fn entries(repository: &Indexed, tree: TreeId, depth: usize) -> Resul
     if depth > MAX_DEPTH {
         return Err(invalid("directories are nested too deeply".to_owned()));
     }
-    let mut entries = Entries::new();
-    for node in repository.get_tree(&tree).map_err(damaged)?.nodes {
-        let name = node.name().into_owned();
+    let mut nodes = repository.get_tree(&tree).map_err(damaged)?.nodes;
+    for node in &mut nodes {
+        let name = node.name();
         let bytes = name.as_bytes();
         if matches!(bytes, b"" | b"." | b"..") || bytes.contains(&b'/') || bytes.contains(&0) {
             return Err(invalid(format!("\"{}\" is no file name", node.name)));
         }
-        if let Some(twin) = entries.insert(name, node) {
-            return Err(invalid(format!("the name \"{}\" occurs twice", twin.name)));
-        }
+        node.content.iter_mut().for_each(Vec::shrink_to_fit);
     }
-    entries.retain(|name, node| {
+    nodes.sort_unstable_by(|one, other| one.name().cmp(&other.name()));
+    if let Some([_, twin]) = nodes
+        .windows(2)
+        .find(|pair| pair[0].name() == pair[1].name())
+    {
+        return Err(invalid(format!("the name \"{}\" occurs twice", twin.name)));
+    }
+    nodes.retain(|node| {
         let is_device = matches!(
             node.node_type,
             NodeType::Dev { .. } | NodeType::Chardev { .. } | NodeType::Socket
         );
-        !is_device && !is_ignored(name, depth)
+        !is_device && !is_ignored(&node.name(), depth)
     });
-    Ok(entries)
+    nodes.shrink_to_fit();
+    Ok(Entries(nodes))
 }
 
 pub(crate) fn subtree(node: &Node) -> Result<TreeId> {
@@ -97,62 +107,6 @@ pub(crate) fn read_chunk(repository: &Indexed, chunk: &DataId) -> Result<Bytes> 
         .map_err(damaged)
 }
 
-/// The facts about a valid copy.
-pub(crate) struct Outline {
-    /// Each volume with the number of entries in its root.
-    pub volumes: BTreeMap<OsString, usize>,
-    /// The latest mtime.
-    pub newest: SystemTime,
-    /// The number of entries that are no directories.
-    pub files: u64,
-}
-
-/// Checks a whole copy before the first write. With `read_data`, it also decrypts every chunk.
-pub(crate) fn validate(
-    repository: &Indexed,
-    snapshot: Id,
-    volumes: &Path,
-    read_data: bool,
-) -> Result<Outline> {
-    let mut queue = vec![(root(repository, snapshot)?, 0, None)];
-    let mut count = 0;
-    let mut outline = Outline {
-        volumes: BTreeMap::new(),
-        newest: SystemTime::UNIX_EPOCH,
-        files: 0,
-    };
-    while let Some((tree, depth, volume)) = queue.pop() {
-        let entries = entries(repository, tree, depth)?;
-        outline
-            .volumes
-            .extend(volume.map(|name| (name, entries.len())));
-        for (name, node) in entries {
-            if let Some(mtime) = node.meta.mtime {
-                outline.newest = outline.newest.max(mtime.into());
-            }
-            count += 1;
-            if count > MAX_ENTRIES {
-                return Err(invalid(format!("it has more than {MAX_ENTRIES} entries")));
-            }
-            if depth == 0 {
-                check_mount_point(volumes, &name, &node)?;
-            }
-            if node.is_dir() {
-                queue.push((subtree(&node)?, depth + 1, (depth == 0).then_some(name)));
-            } else {
-                outline.files += 1;
-            }
-            for chunk in chunks(&node) {
-                chunk_length(repository, chunk)?;
-                if read_data {
-                    read_chunk(repository, chunk)?;
-                }
-            }
-        }
-    }
-    Ok(outline)
-}
-
 pub(crate) fn check_mount_point(volumes: &Path, name: &OsStr, node: &Node) -> Result<()> {
     let exists = fs::symlink_metadata(volumes.join(name)).is_ok_and(|found| found.is_dir());
     (exists && node.is_dir())
@@ -161,6 +115,6 @@ pub(crate) fn check_mount_point(volumes: &Path, name: &OsStr, node: &Node) -> Re
         .context(Cause::Invalid)
 }
 
-fn invalid(detail: String) -> anyhow::Error {
+pub(crate) fn invalid(detail: String) -> anyhow::Error {
     anyhow!(detail).context(Cause::Invalid)
 }

@@ -12,7 +12,7 @@ use crate::{
     problem::{self, Cause, of_rustic},
     state::Size,
     store::Store,
-    tree,
+    validation,
 };
 
 /// A prune is due when the packs have grown by a quarter, so that its cost is proportional to the bytes received.
@@ -71,7 +71,7 @@ fn make_room(store: &mut Store) -> Result<()> {
 pub(crate) fn drop_damaged_copies(store: &mut Store, volumes: &Path) -> Result<()> {
     let (repository, mut kept) = (store.indexed()?, store.state().older);
     kept.retain(|copy| {
-        let validated = tree::validate(&repository, copy.snapshot, volumes, false);
+        let validated = validation::validate(&repository, copy.snapshot, volumes, false);
         let is_damaged = validated.err().as_ref().and_then(problem::cause) == Some(Cause::Damaged);
         if is_damaged {
             tracing::error!(copy = ?copy.listed, "an older copy is damaged, and is dropped");
