@@ -11,6 +11,7 @@ mod external;
 mod follow;
 mod limit;
 mod probes;
+mod recent;
 mod reply;
 mod server;
 mod verify;

@@ -5,7 +5,7 @@ use std::{collections::VecDeque, io, net::SocketAddr, sync::Arc, thread, time::D
 use anyhow::Context as _;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use hickory_proto::op::{Message, ResponseCode};
-use prometheus::{IntCounterVec, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 use rand::RngExt as _;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -20,6 +20,7 @@ use tracing::info;
 use super::{
     catalog::Catalog,
     limit::{RateLimit, Verdict},
+    recent::{LIFETIME, PlainQuery, Recent},
     reply::{MAX_PAYLOAD, Responder},
 };
 
@@ -100,24 +101,48 @@ impl NameServer {
 
     async fn serve_udp(&self, socket: UdpSocket) {
         let (mut limit, started) = (RateLimit::new(self.rate_limit), Instant::now());
+        let (mut recent, mut catalog) = (Recent::<IntCounter>::new(), self.catalog.clone());
         let mut packet = [0; MAX_PAYLOAD as usize];
         loop {
             let Ok((length, client)) = socket.recv_from(&mut packet).await else {
                 continue;
             };
-            let verdict = limit.admit(client.ip(), started.elapsed().as_secs());
+            let (packet, now) = (&packet[..length], Instant::now());
+            let verdict = limit.admit(client.ip(), (now - started).as_secs());
             if verdict == Verdict::Drop {
-                self.count("dropped");
-            } else if let Some((reply, size)) = self.reply(&packet[..length]) {
-                let whole = reply
-                    .to_vec()
-                    .ok()
-                    .filter(|it| it.len() <= size && verdict == Verdict::Answer);
-                if let Some(bytes) = whole.or_else(|| reply.truncate().to_vec().ok()) {
-                    let _ = socket.send_to(&bytes, client).await;
+                self.counter("dropped").inc();
+                continue;
+            }
+            if catalog.has_changed().unwrap_or(true) {
+                catalog.mark_unchanged();
+                recent.clear();
+            }
+            let query = PlainQuery::of(packet).filter(|_| verdict == Verdict::Answer);
+            let query = query.map(|query| (recent.position(&query, random()), query));
+            if let Some((position, query)) = &query
+                && let Some((bytes, counter)) = recent.get(*position, query, now)
+            {
+                counter.inc();
+                let _ = socket.send_to(bytes, client).await;
+            } else if let Some((bytes, counter)) = self.datagram(packet, &verdict) {
+                if let Some((position, query)) = query {
+                    // The end of the lease changes the answers, and not the catalog.
+                    let lease_ends = catalog.borrow().lease_ends.filter(|end| *end > now);
+                    let until = lease_ends.into_iter().fold(now + LIFETIME, Instant::min);
+                    recent.put(position, query, &bytes, counter, until);
                 }
+                let _ = socket.send_to(&bytes, client).await;
             }
         }
+    }
+
+    /// The encoded reply over UDP, and the counter of its result.
+    fn datagram(&self, packet: &[u8], verdict: &Verdict) -> Option<(Vec<u8>, IntCounter)> {
+        let (reply, size) = self.reply(packet)?;
+        let whole = reply.to_vec().ok();
+        let whole = whole.filter(|bytes| bytes.len() <= size && *verdict == Verdict::Answer);
+        let bytes = whole.or_else(|| reply.truncate().to_vec().ok())?;
+        Some((bytes, self.counter(result_of(&reply))))
     }
 
     /// At the limit, the oldest connection makes room, so that idle or busy connections cannot lock other clients out.
@@ -168,24 +193,33 @@ impl NameServer {
     fn reply(&self, packet: &[u8]) -> Option<(Message, usize)> {
         let catalog = self.catalog.borrow().clone();
         let holds_lease = catalog.lease_ends > Some(Instant::now());
-        let random = rand::rng().random_range(0..usize::MAX);
         let reply = Responder {
             catalog: &catalog,
             holds_lease,
-            random,
+            random: random(),
         }
         .reply(packet);
-        self.count(match reply.as_ref().map(|(it, _)| it.response_code) {
-            Some(ResponseCode::NoError) => "noerror",
-            Some(ResponseCode::NXDomain) => "nxdomain",
-            Some(ResponseCode::ServFail) => "servfail",
-            Some(ResponseCode::Refused) => "refused",
-            _ => "invalid",
-        });
+        let result = reply.as_ref().map(|(reply, _)| result_of(reply));
+        self.counter(result.unwrap_or("invalid")).inc();
         reply
     }
 
-    fn count(&self, result: &str) {
-        self.queries.with_label_values(&[result]).inc();
+    fn counter(&self, result: &str) -> IntCounter {
+        self.queries.with_label_values(&[result])
+    }
+}
+
+fn random() -> usize {
+    rand::rng().random_range(0..usize::MAX)
+}
+
+/// The label of a reply in the metric of the queries.
+fn result_of(reply: &Message) -> &'static str {
+    match reply.response_code {
+        ResponseCode::NoError => "noerror",
+        ResponseCode::NXDomain => "nxdomain",
+        ResponseCode::ServFail => "servfail",
+        ResponseCode::Refused => "refused",
+        _ => "invalid",
     }
 }
