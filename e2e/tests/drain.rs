@@ -194,7 +194,7 @@ async fn what_left_moves_back_after_a_while(fleet: &Fleet) -> Result<()> {
         ensure!(
             messages
                 .any(|message| message
-                    .contains("bergen is back: runs on bergen 2, lubeck 2, riga 2")),
+                    .contains("bergen is back: the workload now has 2 replicas in bergen, 2 replicas in lubeck and 2 replicas in riga")),
             "the Events are {events:?}"
         );
         Ok(())

@@ -69,7 +69,7 @@ async fn a_share_leaves_a_member_whose_port_is_taken(fleet: &Fleet) -> Result<()
         "{why}"
     );
     for (reason, words) in [
-        ("Placed", "placed for the first time: runs on "),
+        ("Placed", "placed for the first time: the workload now has "),
         ("Refused", "riga: Service 'web': "),
         ("Moved", "riga refused it: Service 'web': "),
     ] {

@@ -16,6 +16,8 @@
 
 pub(super) mod rollout;
 
+use std::fmt::Display;
+
 use hanse_core::{
     id::{MemberName, OwnerName, WorkloadKey},
     reason::Reason,
@@ -83,6 +85,24 @@ fn placed(workload: &OwnedWorkload) -> impl Iterator<Item = (&MemberName, &HostS
     workload.hosts.iter().filter(|(_, host)| host.is_placed())
 }
 
+/// A member's share in words, such as "3 replicas in bergen (1 as surge)".
+pub(super) fn share(member: impl Display, replicas: u32, surge: u32) -> String {
+    let noun = if replicas == 1 { "replica" } else { "replicas" };
+    match surge {
+        0 => format!("{replicas} {noun} in {member}"),
+        surge => format!("{replicas} {noun} in {member} ({surge} as surge)"),
+    }
+}
+
+/// The sentence that lists the [`share`]s of a workload.
+pub(super) fn runs_now(mut shares: Vec<String>) -> String {
+    match shares.pop() {
+        None => "no member runs the workload now".to_owned(),
+        Some(only) if shares.is_empty() => format!("the workload now has {only}"),
+        Some(last) => format!("the workload now has {} and {last}", shares.join(", ")),
+    }
+}
+
 /// Where it runs and did not, or the other way round.
 fn placing(key: &WorkloadKey, old: Option<&OwnedWorkload>, new: &OwnedWorkload) -> Option<News> {
     let before = |member: &MemberName| {
@@ -123,21 +143,17 @@ fn placing(key: &WorkloadKey, old: Option<&OwnedWorkload>, new: &OwnedWorkload) 
     if is_failover || new.removed {
         return None;
     }
-    let shares = placed(new).map(|(name, host)| match host.surge {
-        0 => format!("{name} {}", host.replicas),
-        surge => format!("{name} {} ({surge} more)", host.replicas),
-    });
-    let shares = shares.collect::<Vec<_>>().join(", ");
-    let runs = match shares.as_str() {
-        "" => "runs nowhere since",
-        shares => &format!("runs on {shares} since"),
-    };
+    let shares = placed(new).map(|(name, host)| share(name, host.replicas, host.surge));
+    let runs = runs_now(shares.collect());
     Some(News {
         workload: key.clone(),
         reason: kind,
         is_warning: false,
         is_decision: true,
-        note: reason.map_or_else(|| runs.to_owned(), |reason| format!("{reason}: {runs}")),
+        note: match reason {
+            Some(reason) => format!("{reason}: {runs}"),
+            None => runs,
+        },
         member: None,
     })
 }

@@ -32,6 +32,7 @@ use super::{
     news::{
         MOST, News, news, publisher,
         rollout::{PAUSED, ROLLED_BACK},
+        runs_now, share,
     },
     webhook::Webhook,
 };
@@ -298,9 +299,8 @@ impl Told {
             _ => None,
         };
         let places = failover.placements.iter();
-        let places = places.map(|(member, replicas)| format!("{member} {replicas}"));
-        let places = places.collect::<Vec<_>>().join(", ");
-        let note = format!("{}: runs on {places} since", failover.reason);
+        let shares = places.map(|(member, replicas)| share(member, *replicas, 0));
+        let note = format!("{}: {}", failover.reason, runs_now(shares.collect()));
         let event = Event {
             type_: EventType::Warning,
             reason: "FailedOver".into(),

@@ -84,7 +84,9 @@ fn what_is_placed_and_what_moves_is_told_with_the_reason_and_where_it_runs_since
     let first = seen(&[("a", host(3, 2)), ("b", host(3, 1))], None);
     assert_eq!(
         told(&nothing_yet(), &first),
-        ["Placed: placed for the first time: runs on a 2, b 1 since"]
+        [
+            "Placed: placed for the first time: the workload now has 2 replicas in a and 1 replica in b"
+        ]
     );
     assert_eq!(told(&first, &first), Vec::<String>::new());
     let refused = Reason::MemberRefused {
@@ -101,7 +103,7 @@ fn what_is_placed_and_what_moves_is_told_with_the_reason_and_where_it_runs_since
     );
     assert_eq!(
         told(&first, &moved),
-        ["Moved: b refused it: no quota: runs on a 2, c 1 since"]
+        ["Moved: b refused it: no quota: the workload now has 2 replicas in a and 1 replica in c"]
     );
     let more = HostStanding {
         reason: Some(Reason::MemberExcluded {
@@ -113,7 +115,7 @@ fn what_is_placed_and_what_moves_is_told_with_the_reason_and_where_it_runs_since
     let fewer = seen(&[("a", more), ("b", removing(7))], None);
     assert_eq!(
         told(&first, &fewer),
-        ["Moved: b may no longer host it: no grant: runs on a 3 since"]
+        ["Moved: b may no longer host it: no grant: the workload now has 3 replicas in a"]
     );
     let gone = seen(
         &[("a", removing(9)), ("b", removing(7))],
@@ -121,7 +123,10 @@ fn what_is_placed_and_what_moves_is_told_with_the_reason_and_where_it_runs_since
     );
     assert_eq!(
         told(&first, &gone),
-        ["Moved: runs nowhere since", "HeldUp: no member may host it"]
+        [
+            "Moved: no member runs the workload now",
+            "HeldUp: no member may host it"
+        ]
     );
 }
 
@@ -139,7 +144,9 @@ fn what_runs_in_addition_while_a_member_is_silent_is_told_and_that_it_ended() {
     let surged = seen(&[("a", surge), ("b", host(3, 1))], None);
     assert_eq!(
         told(&first, &surged),
-        ["Surged: b is silent: runs on a 2 (1 more), b 1 since"]
+        [
+            "Surged: b is silent: the workload now has 2 replicas in a (1 as surge) and 1 replica in b"
+        ]
     );
     let heard = Reason::MemberHeardAgain {
         member: "b".parse().unwrap(),
@@ -151,7 +158,7 @@ fn what_runs_in_addition_while_a_member_is_silent_is_told_and_that_it_ended() {
     let ended = seen(&[("a", less), ("b", host(3, 1))], None);
     assert_eq!(
         told(&surged, &ended),
-        ["SurgeEnded: b is heard again: runs on a 1, b 1 since"]
+        ["SurgeEnded: b is heard again: the workload now has 1 replica in a and 1 replica in b"]
     );
 }
 
