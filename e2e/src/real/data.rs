@@ -14,6 +14,7 @@ pub mod rollouts;
 mod setup;
 pub mod shop;
 pub mod snapshots;
+pub mod soak;
 pub mod source;
 mod steps;
 pub mod training;

@@ -194,8 +194,13 @@ impl Machine {
 
     /// Adds empty volumes of 2 GiB to the default storage class.
     pub(super) async fn add_volumes(&self, count: usize) -> Result<()> {
+        self.add_named_volumes("volume", count).await
+    }
+
+    /// The same with names that begin with `prefix`.
+    pub(super) async fn add_named_volumes(&self, prefix: &str, count: usize) -> Result<()> {
         let mut volumes = Vec::new();
-        for name in (0..count).map(|number| format!("volume-{number}")) {
+        for name in (0..count).map(|number| format!("{prefix}-{number}")) {
             let path = self.directory.join(&name);
             fs::create_dir(&path)?;
             fs::set_permissions(path, fs::Permissions::from_mode(0o777))?;

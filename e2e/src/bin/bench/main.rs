@@ -6,9 +6,9 @@
 //! | [`scale`] | many workloads: the first, all of them, operators at rest, one more |
 //! | [`failover`] | from the loss of a cluster to its replicas in the others |
 //! | [`bulk`] | from the loss of a cluster to everything that it ran |
-//! | [`soak`] | whatever happens though nothing fails, over bad links and with busy processors |
+//! | [`soak`] | whatever happens though nothing fails, over bad links and with busy processors; with `--faults`, the shop through a series of faults |
 //! | [`traffic`] | the outage that a client sees on real pods, and DNS [`queries`] a second |
-//! | [`data`] | the outage and the loss of a database and a volume on real pods, and copies beside restic |
+//! | [`data`] | the outage and the loss of a database and a volume on real pods, and copies beside rsync and restic |
 //! | [`rollout`] | the requests and writes that bad edits cost on real pods |
 //! | [`planner`] | plans alone, in memory |
 //! | [`ledger`] | decisions alone, with real disks, beside etcd |
@@ -53,7 +53,7 @@ enum Bench {
     Failover(failover::Arguments),
     /// From the loss of a cluster to everything that it ran.
     Bulk(bulk::Arguments),
-    /// What happens though nothing fails.
+    /// A long run without faults, or of the shop with faults.
     Soak(soak::Arguments),
     /// The outage that a client sees. Needs root, containerd and unbound.
     Traffic(traffic::Arguments),

@@ -2,6 +2,8 @@
 //!
 //! Three clusters run one workload. Between them every message is late by up to 200 ms and one in fifty is lost, and as many threads as the
 //! machine has processors do nothing but count. No member may be suspected, no leader replaced, and no replica moved.
+//!
+//! With `--faults`, it is the [long run of the shop](hanse_e2e::real::data::soak) on real pods instead.
 
 use std::{
     io::{self, Write},
@@ -15,7 +17,7 @@ use std::{
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use hanse_e2e::{Direction, Fleet, Flow, Links, MemberPlan, Workload, hold_condition, yaml};
+use hanse_e2e::{Direction, Fleet, Flow, Links, MemberPlan, Workload, hold_condition, real, yaml};
 use serde::Serialize;
 
 const MEMBERS: [&str; 3] = ["one", "two", "three"];
@@ -28,9 +30,21 @@ const WEB: Workload = Workload {
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
-    /// For how long.
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    /// The duration in minutes.
+    #[arg(
+        long,
+        default_value_t = 10,
+        default_value_if("faults", "true", "30"),
+        value_parser = clap::value_parser!(u64).range(1..=10_000)
+    )]
     minutes: u64,
+    /// Take examples/shop through power losses, partitions, slow members, drains, bad edits and upgrades. Needs root, containerd,
+    /// postgresql-15 and unbound.
+    #[arg(long, conflicts_with = "jitter")]
+    faults: bool,
+    /// The seed that chooses the faults.
+    #[arg(long, default_value_t = 1, requires = "faults")]
+    seed: u64,
     /// By how much a message may be late, in milliseconds.
     #[arg(long, default_value_t = 200)]
     jitter: u64,
@@ -52,7 +66,13 @@ struct Outcome {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
-    let Arguments { minutes, jitter } = arguments;
+    let Arguments {
+        minutes, jitter, ..
+    } = arguments;
+    if arguments.faults {
+        let report = Box::pin(real::data::soak::run(arguments.seed, minutes)).await?;
+        return Ok(write!(io::stdout(), "{}", serde_yaml::to_string(&report)?)?);
+    }
     let plans = MEMBERS.map(|name| MemberPlan::new(name).owner(WEB.owner));
     let mut fleet = Fleet::start("bench-soak", plans, Links::Proxied).await?;
     fleet.federate().await?;

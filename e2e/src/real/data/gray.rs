@@ -4,11 +4,10 @@ use anyhow::{Result, ensure};
 use k8s_openapi::jiff::Timestamp;
 
 use super::{Clients, Drill, HOME, ORDERS, setup};
-use crate::condition::{SOON, await_condition};
-
-/// For a minute the operators run only for a moment every 0.3 s. That is often enough for Raft's heartbeats, and too seldom for leases.
-const STARVE: &str = "operators=$(pgrep --full '^/usr/local/bin/hanse-operator run') && \
-     while [ $SECONDS -lt 60 ]; do kill -STOP $operators; sleep 0.3; kill -CONT $operators; done";
+use crate::{
+    condition::{SOON, await_condition},
+    real::Machine,
+};
 
 const HEALTHY: [&str; 2] = ["bergen", "riga"];
 
@@ -22,8 +21,7 @@ pub async fn run() -> Result<()> {
     drill.hand_over("bergen", &[HOME, "riga"]).await?;
 
     let before = drill.disturbances().await?;
-    let machine = drill.fleet.machine(HOME)?;
-    machine.on_node(&["bash", "-c", STARVE]).await?;
+    starve(drill.fleet.machine(HOME)?, 60).await?;
     let leader = drill.leader().await?;
     ensure!(leader != HOME, "the starved leader has kept its office");
     drill.await_clients(&HEALTHY).await?;
@@ -33,6 +31,15 @@ pub async fn run() -> Result<()> {
     drill.await_copies("bergen", &[HOME], "Current").await?;
     drill.lose_a_follower(&leader).await?;
     drill.fleet.end().await
+}
+
+/// Lets the operators of a machine run only for a moment every 0.3 s. That is often enough for Raft's heartbeats, and too seldom for leases.
+pub(super) async fn starve(machine: &Machine, seconds: u32) -> Result<()> {
+    let script = format!(
+        "operators=$(pgrep --full '^/usr/local/bin/hanse-operator run'); \
+         while [ $SECONDS -lt {seconds} ]; do kill -STOP $operators; sleep 0.3; kill -CONT $operators; done; true"
+    );
+    machine.on_node(&["bash", "-c", &script]).await.map(drop)
 }
 
 impl Drill {

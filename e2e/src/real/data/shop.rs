@@ -30,8 +30,16 @@ const STORES: [Store; 2] = [FILES, ORDERS];
 
 /// Installs the shop, and waits until it serves. The parent zone and the resolver end when they are dropped.
 pub(super) async fn open(name: &str) -> Result<(Drill, [Process; 2])> {
+    open_with(name, str::to_owned).await
+}
+
+/// The same after `edit` has changed the files of the example.
+pub(super) async fn open_with(
+    name: &str,
+    edit: fn(&str) -> String,
+) -> Result<(Drill, [Process; 2])> {
     let fleet = Box::pin(setup::boot(name, &STORES)).await?;
-    copy_example(&fleet)?;
+    copy_example(&fleet, edit)?;
     let resolver = Box::pin(install_example(&fleet)).await?;
     let drill = Drill::new(fleet, &STORES, Clients::Outside);
     drill
@@ -62,7 +70,7 @@ pub async fn run() -> Result<Outcomes> {
 }
 
 /// Puts the example into the working directory of the machines, with the images that they have.
-fn copy_example(fleet: &RealFleet) -> Result<()> {
+fn copy_example(fleet: &RealFleet, edit: fn(&str) -> String) -> Result<()> {
     let original = workspace::root().join("examples/shop");
     let copy = fleet.work.path().join("examples/shop");
     fs::create_dir_all(&copy)?;
@@ -70,7 +78,7 @@ fn copy_example(fleet: &RealFleet) -> Result<()> {
         let text = fs::read_to_string(original.join(file))?
             .replace("registry.example/shop:1", POD_IMAGE)
             .replace("ghcr.io/cloudnative-pg/", "registry.example/");
-        fs::write(copy.join(file), text)?;
+        fs::write(copy.join(file), edit(&text))?;
     }
     Ok(())
 }
@@ -112,6 +120,17 @@ async fn await_storefront(fleet: &RealFleet) -> Result<()> {
     })
     .await?;
     Ok(())
+}
+
+/// Does the job of the clouds' controllers for each of these members that has the web tier's Service.
+pub(super) async fn assign_load_balancers(fleet: &RealFleet, members: &[&str]) {
+    for machine in &fleet.machines {
+        if members.contains(&machine.name()) {
+            _ = machine
+                .assign_load_balancer(namespace_in(machine), "storefront")
+                .await;
+        }
+    }
 }
 
 async fn await_guest_log(fleet: &RealFleet) -> Result<()> {

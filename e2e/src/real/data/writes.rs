@@ -28,6 +28,20 @@ pub struct Outcome {
     pub reported_s: f64,
 }
 
+/// The experience of the clients of one store in a whole run.
+#[derive(Debug, Serialize)]
+#[non_exhaustive]
+pub struct Availability {
+    /// The acknowledged writes.
+    pub writes: usize,
+    /// The acknowledged writes that are missing.
+    pub lost_writes: usize,
+    /// The share of the time outside of gaps, in percent. A gap is more than a second without an acknowledged write.
+    pub available_percent: f64,
+    /// The longest gap, in seconds.
+    pub longest_gap_s: f64,
+}
+
 #[derive(Clone, Copy)]
 struct Write {
     /// The start of the process that took it.
@@ -101,6 +115,23 @@ impl Writes {
         self.by_id
             .extend(text.split_inclusive('\n').filter_map(parse));
         Ok(())
+    }
+
+    pub(super) fn availability(&self) -> Availability {
+        let mut times: Vec<_> = self
+            .by_id
+            .values()
+            .map(|write| write.acknowledged_ms)
+            .collect();
+        times.sort_unstable();
+        let pauses = || times.windows(2).map(|pair| pair[1] - pair[0]);
+        let served = pauses().filter(|pause| *pause <= 1_000).sum();
+        Availability {
+            writes: times.len(),
+            lost_writes: self.known_losses.len(),
+            available_percent: (1_000.0 * seconds(served) / seconds(pauses().sum())).round() / 10.0,
+            longest_gap_s: seconds(pauses().max().unwrap_or_default()),
+        }
     }
 
     /// The id of an acknowledged write that an event has lost.

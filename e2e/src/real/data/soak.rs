@@ -1,0 +1,169 @@
+//! The [`shop`] under a seeded series of faults, with `commit: Quorum` and `rejoin: Automatic`. No step is a person's repair.
+//!
+//! The run fails if the database loses an acknowledged row, if the volume loses a write from before the reported bound, if two servers take
+//! writes in turn, if the shop does not heal, or if it stops during the loss of one member although `status` had said SAFE.
+
+mod faults;
+
+use std::{
+    collections::BTreeMap,
+    io::{self, Write as _},
+    time::Duration,
+};
+
+use anyhow::{Context as _, Result, ensure};
+use rand::{SeedableRng as _, rngs::StdRng};
+use serde::Serialize;
+use serde_json::Value;
+use tokio::time::Instant;
+
+use self::faults::Fault;
+pub use super::writes::Availability;
+use super::{Drill, FILES, HOME, MEMBERS, shop, writes};
+use crate::condition::await_condition;
+
+/// A database that rejoins is cloned anew, and two members may do so one after the other.
+const HEALS_WITHIN: Duration = Duration::from_mins(6);
+
+/// Each rejoin of the database uses up a volume, and a fault takes at least a minute.
+const VOLUMES_PER_MINUTE: usize = 1;
+
+/// Prints the anonymous resident memory in KiB and the subcommand of each of Hanse's processes on a node.
+const MEMORY: &str = "for process in $(pgrep --exact hanse-operator); do \
+    echo $(awk '/^RssAnon/ { print $2 }' /proc/$process/status) $(tr '\\0' ' ' </proc/$process/cmdline | cut -d' ' -f2); done";
+
+/// The results of one run.
+#[derive(Debug, Serialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// The faults in their order, each with the answer of `status` before it.
+    pub faults: Vec<String>,
+    /// The summary of a client that asks for the front page five times a second.
+    pub front_page: Value,
+    /// The experience of each store's client.
+    pub stores: BTreeMap<&'static str, Availability>,
+    /// The anonymous resident memory of each process in MiB, by member and subcommand.
+    pub memory_at_start: Memory,
+    /// The same after the last fault has healed.
+    pub memory_at_end: Memory,
+}
+
+/// The memory of the processes in MiB, by member and subcommand.
+pub type Memory = BTreeMap<String, Vec<u64>>;
+
+/// Begins faults for `minutes`, and then waits until the last fault has healed.
+pub async fn run(seed: u64, minutes: u64) -> Result<Report> {
+    let (mut drill, _resolver) = Box::pin(shop::open_with("soak", without_repairs)).await?;
+    for machine in &drill.fleet.machines {
+        let count = usize::try_from(minutes)? * VOLUMES_PER_MINUTE;
+        machine.add_named_volumes("spare", count).await?;
+    }
+    let clients = shop::start_clients(&drill.fleet).await?;
+    drill.heal().await?;
+    let memory_at_start = drill.memory().await?;
+    let mut load = drill.fleet.start_load_at(shop::HOST_NAME, "200ms").await?;
+    let (began, mut random) = (Instant::now(), StdRng::seed_from_u64(seed));
+    let mut faults = Vec::new();
+    while began.elapsed() < Duration::from_mins(minutes) {
+        let since_ms = writes::now_ms()?;
+        for fault in Fault::draw(&mut random) {
+            let safety = drill.safety().await?;
+            let line = format!("{} s, {safety}: {fault:?}", began.elapsed().as_secs());
+            writeln!(io::stderr(), "{line}")?;
+            let injected = Box::pin(drill.inject(fault, safety == "Safe")).await;
+            injected.with_context(|| format!("seed {seed}, {line}"))?;
+            faults.push(line);
+        }
+        let healed = Box::pin(drill.heal_and_judge(since_ms)).await;
+        healed.with_context(|| format!("seed {seed}, after {faults:#?}"))?;
+    }
+    load.stdin.take();
+    let stores = drill.writes.iter();
+    let report = Report {
+        faults,
+        front_page: serde_json::from_slice(&load.wait_with_output().await?.stdout)?,
+        stores: stores
+            .map(|writes| (writes.store.name, writes.availability()))
+            .collect(),
+        memory_at_start,
+        memory_at_end: drill.memory().await?,
+    };
+    drop(clients);
+    drill.fleet.end().await?;
+    Ok(report)
+}
+
+/// The example with the settings that need no person after a failover, and with rollouts that end within a minute.
+fn without_repairs(example: &str) -> String {
+    example
+        .replace(
+            "driver: CloudNativePG,",
+            "driver: CloudNativePG, commit: Quorum,",
+        )
+        .replace("driver: Volumes,", "driver: Volumes, rejoin: Automatic,")
+        .replace(
+            "rollout:\n",
+            "rollout:\n    soak: 20s\n    progressDeadline: 45s\n",
+        )
+}
+
+impl Drill {
+    /// The answer of `kubectl hanse status` in the owner's cluster.
+    async fn status_report(&self) -> Result<Value> {
+        let report = self.shell(HOME, "kubectl hanse status -o json || true");
+        Ok(serde_json::from_str(&report.await?)?)
+    }
+
+    async fn safety(&self) -> Result<String> {
+        let report = self.status_report().await?;
+        let safety = report["safety"].as_str();
+        Ok(safety.with_context(|| report.to_string())?.to_owned())
+    }
+
+    /// Ends the maintenance, reverts bad edits as Git would, and waits until the shop is whole and its clients write.
+    async fn heal(&mut self) -> Result<()> {
+        await_condition("the shop heals", HEALS_WITHIN, async || {
+            shop::assign_load_balancers(&self.fleet, &MEMBERS).await;
+            self.end_maintenance().await?;
+            let report = self.status_report().await?;
+            ensure!(report["safety"] == "Safe", "{}", report["findings"]);
+            let get = "kubectl get fwl -n shop -o jsonpath='{.items[*].status.data.copies[*].state} {.items[*].status.rollout.phase}'";
+            let states = self.shell(HOME, get).await?;
+            let count = |state| states.matches(state).count();
+            ensure!(count("Current") == 4 && count("Settled") == 3, "{states}");
+            Ok(())
+        })
+        .await?;
+        self.await_clients(&[shop::CUSTOMER]).await
+    }
+
+    /// The volume may lack the writes after a bound that Hanse has reported for a loss since `since_ms`.
+    async fn heal_and_judge(&mut self, since_ms: u64) -> Result<()> {
+        self.heal().await?;
+        let outages = self.shell(HOME, "kubectl hanse outages -o json").await?;
+        let outages: Vec<Value> = serde_json::from_str(&outages)?;
+        let losses = outages
+            .iter()
+            .filter_map(|outage| outage["data"].as_array());
+        let bounds = losses
+            .flatten()
+            .filter(|loss| loss["workload"] == format!("amber/shop/{}", FILES.name))
+            .filter_map(|loss| loss["afterMs"].as_u64());
+        // A copy is older than its fault by at most `maxLoss`.
+        let bound = bounds.filter(|bound| bound + 30_000 >= since_ms).min();
+        self.judge_by("soak", &[bound, None]).await
+    }
+
+    async fn memory(&self) -> Result<Memory> {
+        let mut memory = Memory::new();
+        for machine in &self.fleet.machines {
+            for line in machine.on_node(&["bash", "-c", MEMORY]).await?.lines() {
+                if let Some((kibibytes, subcommand)) = line.split_once(' ') {
+                    let processes = memory.entry(format!("{}/{subcommand}", machine.name()));
+                    processes.or_default().push(kibibytes.parse::<u64>()? >> 10);
+                }
+            }
+        }
+        Ok(memory)
+    }
+}
