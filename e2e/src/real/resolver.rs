@@ -134,6 +134,23 @@ async fn delegation(fleet: &RealFleet) -> Result<String> {
     Ok(records.join("\n"))
 }
 
+/// Starts Knot on loopback, with one thread for UDP and `records` in a static zone `example.com`.
+pub async fn start_knot(directory: &Path, records: &str) -> Result<(Process, NameServer)> {
+    let [port] = free_ports().await?;
+    let place = directory.display();
+    fs::write(directory.join("zone"), format!("{APEX}{records}\n"))?;
+    let settings = format!(
+        "server:\n  listen: 127.0.0.1@{port}\n  rundir: {place}\n  udp-workers: 1\n  tcp-workers: 1\n\
+         database:\n  storage: {place}\nzone:\n  - domain: example.com\n    file: {place}/zone\n"
+    );
+    fs::write(directory.join("knot.conf"), settings)?;
+    let mut command = Command::new("knotd");
+    command.arg("--config").arg(directory.join("knot.conf"));
+    let (log, testbed) = (directory.join("knot.log"), Testbed::ready().await?);
+    let process = Process::spawn("Knot", command, &log, testbed.reaper())?;
+    Ok((process, NameServer(([127, 0, 0, 1], port).into())))
+}
+
 /// Starts `CoreDNS` on loopback, with one thread and `records` in a static zone `example.com`.
 pub async fn start_coredns(directory: &Path, records: &str) -> Result<(Process, NameServer)> {
     let [port] = free_ports().await?;

@@ -14,7 +14,7 @@ use hanse_e2e::{Fleet, Links, MemberPlan, yaml};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{
     Api, ResourceExt,
-    api::PostParams,
+    api::{Patch, PatchParams, PostParams},
     runtime::{WatchStreamExt, watcher},
 };
 use serde_json::{Value, json};
@@ -83,22 +83,53 @@ pub(super) async fn run(workloads: u32) -> Result<Value> {
     fleet.kill(lost).await?;
     let mut changes = changes.filter(|(member, _)| std::future::ready(*member != lost));
     let times = complete(&mut changes, &mut replicas, moved).await?;
+    // The controllers finish their work on the moved shares first.
+    let end = Instant::now() + OBSERVED;
+    while let Ok(Some(_)) = timeout_at(end, changes.next()).await {}
+    let plain = create_plainly(&fleet, lost, times.len()).await?;
     fleet.end().await?;
     let since =
         |time: Option<&Instant>| time.map(|it| rounded(it.duration_since(began).as_secs_f64()));
     Ok(json!({
         "bench": "bulk", "workloads": workloads, "moved": times.len(), "counted_s": counted.as_secs(), "requests": requests,
         "first_s": since(times.first()), "half_s": since(times.get(times.len() / 2)), "last_s": since(times.last()),
+        "plain_client_s": rounded(plain.as_secs_f64()),
     }))
 }
 
-fn workload(name: &str, fits: bool) -> Result<FederatedWorkload> {
+/// The time in which a plain client gives the other members one Deployment of one replica for each of the `shares`.
+async fn create_plainly(fleet: &Fleet, lost: &str, shares: usize) -> Result<Duration> {
+    let mut apis = Vec::new();
+    for member in MEMBERS.into_iter().filter(|member| *member != lost) {
+        apis.push(Api::<Deployment>::namespaced(
+            fleet.client(member)?,
+            NAMESPACE,
+        ));
+    }
+    let began = Instant::now();
+    stream::iter((0..shares).map(anyhow::Ok))
+        .try_for_each_concurrent(16 * apis.len(), async |number| {
+            let name = format!("plain-{number}");
+            let object: Deployment = serde_yaml::from_str(&deployment(&name, 1, number % 4 < 2))?;
+            let (api, params) = (&apis[number % apis.len()], PatchParams::apply("bench"));
+            api.patch(&name, &params, &Patch::Apply(object)).await?;
+            Ok(())
+        })
+        .await?;
+    Ok(began.elapsed())
+}
+
+fn deployment(name: &str, replicas: u32, fits: bool) -> String {
     let pod = if fits {
         "containers:"
     } else {
         "nodeSelector: {disk: none}, containers:"
     };
-    let deployment = yaml::deployment(name, 2).replace("containers:", pod);
+    yaml::deployment(name, replicas).replace("containers:", pod)
+}
+
+fn workload(name: &str, fits: bool) -> Result<FederatedWorkload> {
+    let deployment = deployment(name, 2, fits);
     Ok(serde_yaml::from_str(&yaml::workload(
         name,
         NAMESPACE,

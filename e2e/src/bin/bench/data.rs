@@ -1,4 +1,4 @@
-//! The outage and the loss that clients of `spec.data` see on real pods, the consistency of paused copies, and the mover beside restic.
+//! The outage and the loss that clients of `spec.data` see on real pods, the consistency of paused copies, and the mover beside rsync and restic.
 
 mod copies;
 
@@ -23,7 +23,7 @@ pub(crate) struct Arguments {
     /// Print one JSON object.
     #[arg(long)]
     json: bool,
-    /// Measure only the copies, which needs restic and no root.
+    /// Measure only the copies, which needs rsync and restic, and no root.
     #[arg(long)]
     copies_only: bool,
     /// Measure only the failovers of this workload, the failovers with `commit: Quorum`, or the copies with `consistency: Paused`.

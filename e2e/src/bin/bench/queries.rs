@@ -1,27 +1,23 @@
-//! DNS queries a second of one thread, beside `CoreDNS` with the same record.
+//! DNS answers for each second of processor time, beside Knot and `CoreDNS` with the same record. `dnsperf` makes the load.
 
-use std::{
-    net::{IpAddr, Ipv4Addr, UdpSocket},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fs, net::IpAddr, path::Path, time::Duration};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use hanse_e2e::{
     Fleet, MemberPlan,
-    dns::{self, NameServer},
-    real::resolver::start_coredns,
+    dns::NameServer,
+    real::resolver::{start_coredns, start_knot},
 };
 use serde_json::{Value, json};
-use tokio::{task::block_in_place, time::Instant};
+use tokio::process::Command;
 
-use crate::rounded;
+use crate::usage::cpu_of;
 
 /// The name in `examples/traffic.yaml`.
 pub(crate) const SHOP: &str = "shop.apps.example.com";
 
-const IN_FLIGHT: usize = 32;
 const ROUNDS: u32 = 3;
-const ROUND: Duration = Duration::from_secs(2);
+const ROUND_SECONDS: &str = "3";
 
 pub(crate) async fn compare() -> Result<Value> {
     let mut plan = MemberPlan::new("lubeck");
@@ -33,41 +29,53 @@ pub(crate) async fn compare() -> Result<Value> {
     fleet
         .assign_load_balancer("lubeck", "shop", "storefront", json!({"ip": address}))
         .await?;
-    let (_process, coredns) = start_coredns(
-        &fleet.kubeconfig("lubeck")?.with_file_name(""),
-        &format!("{SHOP}. A {address}"),
-    )
-    .await?;
-    let mut rates = [0.0; 2];
+    let directory = fleet.kubeconfig("lubeck")?.with_file_name("");
+    let (record, queries) = (format!("{SHOP}. A {address}"), directory.join("queries"));
+    fs::write(&queries, format!("{SHOP} A\n"))?;
+    let (coredns_process, coredns) = start_coredns(&directory, &record).await?;
+    let (knot_process, knot) = start_knot(&directory, &record).await?;
+    let operator = fleet.operator_of("lubeck")?.process();
+    let servers = [
+        (
+            "hanse",
+            hanse,
+            operator.context("the operator has ended")?.id(),
+        ),
+        ("knot", knot, knot_process.id()),
+        ("coredns", coredns, coredns_process.id()),
+    ];
+    let mut totals: BTreeMap<&str, (u32, Duration)> = BTreeMap::new();
     for _ in 0..ROUNDS {
-        for (server, rate) in [hanse, coredns].into_iter().zip(&mut rates) {
+        for (name, server, process) in servers {
             server.await_addresses(SHOP, &[address]).await?;
-            *rate += f64::from(block_in_place(|| flood(server))?) / (ROUND * ROUNDS).as_secs_f64();
+            let (answers, cpu) = totals.entry(name).or_default();
+            let before = cpu_of(process)?;
+            *answers += flood(server, &queries).await?;
+            *cpu += cpu_of(process)?.saturating_sub(before);
         }
     }
     fleet.end().await?;
-    Ok(
-        json!({"hanse": rates[0].round(), "coredns": rates[1].round(), "ratio": rounded(rates[0] / rates[1])}),
-    )
+    let mut rates = BTreeMap::new();
+    for (name, (answers, cpu)) in totals {
+        rates.insert(name, (f64::from(answers) / cpu.as_secs_f64()).round());
+    }
+    Ok(json!(rates))
 }
 
 /// The answers of one round.
-fn flood(server: NameServer) -> Result<u32> {
-    let (socket, query) = (
-        UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?,
-        dns::query(SHOP)?,
-    );
-    socket.connect(server.0)?;
-    socket.set_read_timeout(Some(ROUND))?;
-    for _ in 0..IN_FLIGHT {
-        socket.send(&query)?;
-    }
-    let (began, mut answers, mut packet) = (Instant::now(), 0, [0; 512]);
-    while began.elapsed() < ROUND {
-        socket.recv(&mut packet)?;
-        ensure!(packet[7] == 1, "ANCOUNT is not 1");
-        answers += 1;
-        socket.send(&query)?;
-    }
-    Ok(answers)
+async fn flood(server: NameServer, queries: &Path) -> Result<u32> {
+    let mut dnsperf = Command::new("dnsperf");
+    dnsperf
+        .args(["-s", &server.0.ip().to_string()])
+        .args(["-p", &server.0.port().to_string()])
+        .args(["-l", ROUND_SECONDS, "-d"])
+        .arg(queries);
+    let output = dnsperf.output().await.context("install dnsperf")?;
+    let report = String::from_utf8_lossy(&output.stdout);
+    let answers = report
+        .split_once("NOERROR ")
+        .and_then(|(_, rest)| rest.split_once(' '));
+    let (count, share) = answers.with_context(|| report.to_string())?;
+    ensure!(share.starts_with("(100.00%)"), "{report}");
+    Ok(count.parse()?)
 }

@@ -34,7 +34,7 @@ pub(crate) struct Arguments {
     /// Print one JSON object.
     #[arg(long)]
     json: bool,
-    /// Measure only the queries a second, which needs no root.
+    /// Measure only the name server, which needs dnsperf and knot, and no root.
     #[arg(long)]
     queries_only: bool,
     /// Measure only the gateways, which needs haproxy and no root.
@@ -48,7 +48,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         figures = Box::pin(outages()).await?;
     }
     if !arguments.gateway_only {
-        figures.insert("queries_per_second".into(), queries::compare().await?);
+        figures.insert("answers_per_cpu_second".into(), queries::compare().await?);
     }
     if !arguments.queries_only {
         figures.insert("gateway".into(), gateway::compare().await?);

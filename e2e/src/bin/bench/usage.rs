@@ -60,6 +60,11 @@ fn used(fleet: &mut Fleet) -> Result<Vec<Used>> {
         .collect()
 }
 
+/// The processor time of a process since its start.
+pub(super) fn cpu_of(process: u32) -> Result<Duration> {
+    Ok(used_by(process)?.cpu)
+}
+
 fn used_by(process: u32) -> Result<Used> {
     let status = fs::read_to_string(format!("/proc/{process}/status"))?;
     let anonymous_kib: f64 = status

@@ -1,13 +1,15 @@
-//! Copies 1 GiB of random files, then a change of 1 %, with two mover processes on loopback and with restic on the same disk.
+//! Copies a volume with two mover processes on loopback, and with rsync and restic on the same disk: first whole, then without a change,
+//! and then after a small change.
 //!
-//! The mover's time includes the transfer and the restore into the follower's volume, so restic backs up and restores too. Each of its
-//! restores writes only the changed files.
+//! The mover's time includes the transfer and the restore into the follower's volume. So restic backs up and restores too, and the times of
+//! rsync and restic include a `sync`.
 
 use std::{
     fs,
     io::{Read as _, Write as _},
-    path::Path,
-    time::Instant,
+    os::unix::fs::FileExt as _,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result, ensure};
@@ -16,32 +18,81 @@ use hanse_e2e::{
     movers::{await_copy, mover, request},
     workspace::WorkDir,
 };
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use tokio::process::{Child, Command};
 
-use crate::rounded;
+use crate::{rounded, usage::cpu_of};
 
-const BYTES: usize = 1 << 30;
-const FILES: [usize; 2] = [4_000, 40_000];
+const PAGE_BYTES: usize = 8 << 10;
 
-/// Each changed file is in this directory of the hundred.
-const CHANGED: &str = "0";
-const DIRECTORIES: usize = 100;
+/// The copies without a change before the measured copy. A follower trusts a directory from the second copy after its last change.
+const WARM_UPS: usize = 2;
+
+/// The files of a volume.
+#[derive(Clone, Copy)]
+struct Shape {
+    name: &'static str,
+    directories: usize,
+    files_in_each: usize,
+    file_bytes: usize,
+    change: Change,
+}
+
+/// A change in the first directory.
+#[derive(Clone, Copy)]
+enum Change {
+    AllFiles,
+    OnePage,
+    NewFile,
+}
+
+const SHAPES: [Shape; 4] = [
+    Shape {
+        name: "40000_files",
+        directories: 100,
+        files_in_each: 400,
+        file_bytes: 26 << 10,
+        change: Change::AllFiles,
+    },
+    Shape {
+        name: "one_large_file",
+        directories: 1,
+        files_in_each: 1,
+        file_bytes: 1_900_000_000,
+        change: Change::OnePage,
+    },
+    Shape {
+        name: "100000_in_one_directory",
+        directories: 1,
+        files_in_each: 100_000,
+        file_bytes: 100,
+        change: Change::NewFile,
+    },
+    Shape {
+        name: "400000_in_one_directory",
+        directories: 1,
+        files_in_each: 400_000,
+        file_bytes: 100,
+        change: Change::NewFile,
+    },
+];
 
 pub(super) async fn compare() -> Result<Value> {
     let binaries = Binaries::ready().await?;
-    let mut runs = Vec::new();
-    for files in FILES {
+    let mut runs = Map::new();
+    for shape in SHAPES {
         let work = WorkDir::create("bench-data")?;
-        runs.push(measure(binaries.operator(), work.path(), files).await?);
+        let figures = measure(binaries.operator(), work.path(), shape).await?;
+        writeln!(std::io::stderr(), "{}: {figures}", shape.name)?;
+        runs.insert(shape.name.into(), figures);
     }
     Ok(json!(runs))
 }
 
-async fn measure(operator: &Path, work: &Path, files: usize) -> Result<Value> {
+async fn measure(operator: &Path, work: &Path, shape: Shape) -> Result<Value> {
     let volume = work.join("primary/volumes/data");
-    for directory in 0..DIRECTORIES {
-        fill(&volume.join(directory.to_string()), files)?;
+    for directory in 0..shape.directories {
+        fill(&volume.join(directory.to_string()), shape)?;
     }
     fs::write(work.join("password"), "bench")?;
     let [data, primary_status, status] = free_ports().await?;
@@ -50,100 +101,126 @@ async fn measure(operator: &Path, work: &Path, files: usize) -> Result<Value> {
         request(primary_status, "GET /readyz").await
     })
     .await?;
-    restic(work, &["init"]).await?;
+    shell(work, &format!("{RESTIC} init")).await?;
 
-    settle().await?;
     let began = Instant::now();
     let follower = mover(operator, work, "follower", data, status)?;
     let first = rounded(await_copy(status, began).await?);
-    settle().await?;
-    let restic_first = restic_copy(work, "/").await?;
+    let pair = Pair {
+        work: work.to_owned(),
+        movers: [primary, follower],
+        status,
+    };
+    let first = json!({"hanse": first, "rsync": shell(work, RSYNC).await?.seconds, "restic": pair.restic().await?});
+    for _ in 0..WARM_UPS {
+        pair.copy().await?;
+    }
+    let idle = json!({"hanse": pair.copy().await?.cpu, "rsync": shell(work, RSYNC).await?.cpu});
 
-    fill(&volume.join(CHANGED), files)?;
-    settle().await?;
-    let began = Instant::now();
-    request(status, "POST /copy").await?;
-    let change = rounded(await_copy(status, began).await?);
-    let restic_change = restic_copy(work, &format!("/data/{CHANGED}")).await?;
-
-    let mut diff = Command::new("diff");
-    let equal = diff
-        .arg("-rq")
-        .arg(&volume)
-        .arg(work.join("follower/volumes/data"))
-        .status()
-        .await?;
-    ensure!(equal.success(), "the copy differs");
+    change(&volume.join("0"), shape)?;
+    shell(work, "true").await?;
+    let changed = json!({
+        "hanse": pair.copy().await?.seconds,
+        "rsync": shell(work, RSYNC).await?.seconds,
+        "restic": pair.restic().await?,
+    });
+    shell(work, "diff -rq data ../../follower/volumes/data").await?;
     Ok(json!({
-        "files": files,
-        "first_s": {"hanse": first, "restic": restic_first},
-        "change_s": {"hanse": change, "restic": restic_change},
-        "peak_mb": {"primary": peak_mb(&primary)?, "follower": peak_mb(&follower)?},
+        "first_s": first, "idle_cpu_s": idle, "change_s": changed,
+        "peak_mib": {"primary": peak_mib(&pair.movers[0])?, "follower": peak_mib(&pair.movers[1])?},
     }))
 }
 
-/// Writes this directory's part of `files` random files.
-fn fill(directory: &Path, files: usize) -> Result<()> {
+/// As between two machines, rsync sends only the changed blocks. It writes them in place, as the mover does.
+const RSYNC: &str = "rsync --archive --delete --inplace --no-whole-file data ../../rsync";
+const RESTIC: &str =
+    "restic --quiet --repo=../../restic --cache-dir=../../cache --password-file=../../password";
+
+/// The cost of one copy.
+struct Cost {
+    seconds: f64,
+    /// The processor time of both sides, in seconds.
+    cpu: f64,
+}
+
+/// A primary and its follower.
+struct Pair {
+    work: PathBuf,
+    movers: [Child; 2],
+    /// The follower's status port.
+    status: u16,
+}
+
+impl Pair {
+    async fn copy(&self) -> Result<Cost> {
+        let (before, began) = (self.cpu()?, Instant::now());
+        request(self.status, "POST /copy").await?;
+        let seconds = rounded(await_copy(self.status, began).await?);
+        let cpu = rounded(self.cpu()?.saturating_sub(before).as_secs_f64());
+        Ok(Cost { seconds, cpu })
+    }
+
+    fn cpu(&self) -> Result<Duration> {
+        let movers = self.movers.iter();
+        movers.map(|mover| cpu_of(id_of(mover)?)).sum()
+    }
+
+    /// The seconds for a backup and a restore of the changed files. `--overwrite` needs restic 0.17.
+    async fn restic(&self) -> Result<f64> {
+        let restore = "restore latest --target=../../restored --overwrite=if-changed";
+        let script = format!("{RESTIC} backup data && {RESTIC} {restore}");
+        Ok(shell(&self.work, &script).await?.seconds)
+    }
+}
+
+/// Runs a script in the primary's volumes, and then writes all pages back.
+async fn shell(work: &Path, script: &str) -> Result<Cost> {
+    let timed = format!("TIMEFORMAT='%R %U %S'; time {{ {script} && sync; }}");
+    let mut bash = Command::new("bash");
+    bash.current_dir(work.join("primary/volumes"))
+        .env("LC_ALL", "C");
+    let output = bash.args(["-c", &timed]).output().await?;
+    let log = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{script}: {log}");
+    let times = log.lines().last().unwrap_or_default().split(' ');
+    let times = times.map(str::parse).collect::<Result<Vec<f64>, _>>()?;
+    Ok(Cost {
+        seconds: *times.first().context("bash printed no time")?,
+        cpu: rounded(times[1..].iter().sum()),
+    })
+}
+
+/// Writes the random files of one directory.
+fn fill(directory: &Path, shape: Shape) -> Result<()> {
     fs::create_dir_all(directory)?;
-    let (mut random, mut content) = (fs::File::open("/dev/urandom")?, vec![0; BYTES / files]);
-    for number in 0..files / DIRECTORIES {
-        random.read_exact(&mut content)?;
-        fs::File::create(directory.join(number.to_string()))?.write_all(&content)?;
+    let mut random = fs::File::open("/dev/urandom")?;
+    for number in 0..shape.files_in_each {
+        let mut file = fs::File::create(directory.join(number.to_string()))?;
+        std::io::copy(&mut (&mut random).take(shape.file_bytes as u64), &mut file)?;
     }
     Ok(())
 }
 
-/// Writes back the pages of the last step, so that the next step does not pay for them.
-async fn settle() -> Result<()> {
-    Command::new("sync").status().await?;
+fn change(directory: &Path, shape: Shape) -> Result<()> {
+    match shape.change {
+        Change::AllFiles => fill(directory, shape)?,
+        Change::OnePage => {
+            let file = fs::File::options().write(true).open(directory.join("0"))?;
+            file.write_all_at(&[1; PAGE_BYTES], shape.file_bytes as u64 / 2)?;
+        }
+        Change::NewFile => fs::write(directory.join("new"), "new")?,
+    }
     Ok(())
 }
 
-/// The seconds for a backup, a restore of `path`, and writing the restored files back.
-async fn restic_copy(work: &Path, path: &str) -> Result<f64> {
-    let began = Instant::now();
-    restic(work, &["backup", "data"]).await?;
-    restic(
-        work,
-        &[
-            "restore",
-            "latest",
-            "--target=../../restored",
-            "--include",
-            path,
-        ],
-    )
-    .await?;
-    settle().await?;
-    Ok(rounded(began.elapsed().as_secs_f64()))
+fn id_of(process: &Child) -> Result<u32> {
+    process.id().context("the mover has ended")
 }
 
-async fn restic(work: &Path, arguments: &[&str]) -> Result<()> {
-    let mut command = Command::new("restic");
-    command
-        .current_dir(work.join("primary/volumes"))
-        .args([
-            "--repo=../../restic",
-            "--cache-dir=../../cache",
-            "--password-file=../../password",
-        ])
-        .args(arguments);
-    let output = command.output().await.context("install restic")?;
-    ensure!(
-        output.status.success(),
-        "restic {arguments:?}: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    Ok(())
-}
-
-fn peak_mb(process: &Child) -> Result<u64> {
-    let status = fs::read_to_string(format!(
-        "/proc/{}/status",
-        process.id().context("the mover has ended")?
-    ))?;
+fn peak_mib(process: &Child) -> Result<u64> {
+    let status = fs::read_to_string(format!("/proc/{}/status", id_of(process)?))?;
     let kibibytes = status
         .lines()
-        .find_map(|it| it.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
-    Ok(kibibytes.context("no VmHWM")?.parse::<u64>()? * 1_024 / 1_000_000)
+        .find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
+    Ok(kibibytes.context("no VmHWM")?.parse::<u64>()? >> 10)
 }
