@@ -191,7 +191,15 @@ impl Slices {
 
     fn tell_hosts(&mut self, before: &State, news: &mut News) {
         let now = &self.state;
-        for key in now.decided_since(before) {
+        let mut workloads = now.decided_since(before);
+        // The roles and the duties of copies depend on the leases of their members.
+        for member in changed_keys(&before.members, &now.members) {
+            if before.holds_lease(member) != now.holds_lease(member) {
+                let hosted = now.placements.at(member).chain(now.prepared.at(member));
+                workloads.extend(hosted.filter(|key| now.has_data(key)));
+            }
+        }
+        for key in workloads {
             let hosts: BTreeSet<_> = before.hosts_of(key).chain(now.hosts_of(key)).collect();
             for host in hosts {
                 let table = self.hosts.entry(host.clone()).or_default();

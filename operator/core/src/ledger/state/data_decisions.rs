@@ -182,7 +182,7 @@ impl State {
         Ok(())
     }
 
-    pub(super) fn holds_lease(&self, member: &MemberName) -> bool {
+    pub(crate) fn holds_lease(&self, member: &MemberName) -> bool {
         let row = self.members.get(member);
         row.is_some_and(|row| row.lease.is_held())
     }

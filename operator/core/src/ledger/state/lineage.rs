@@ -21,7 +21,7 @@ impl State {
         self.workloads.get_mut(workload)?.lineage.as_mut()
     }
 
-    pub(super) fn has_data(&self, workload: &WorkloadKey) -> bool {
+    pub(crate) fn has_data(&self, workload: &WorkloadKey) -> bool {
         let row = self.workloads.get(workload);
         row.is_some_and(|row| row.spec.data.is_some())
     }

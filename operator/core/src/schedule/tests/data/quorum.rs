@@ -318,3 +318,25 @@ fn without_a_quorum_a_database_is_deleted_only_after_its_member_has_saved_it() {
     assert_eq!(removal.unwrap().keep, Keep::Nothing);
     assert!(!federation.state.orders(&key(), &name("acme-3")).saves);
 }
+
+#[test]
+fn a_follower_that_returns_is_told_to_join_although_the_set_has_not_changed() {
+    let mut federation = Federation::with_quorum();
+    let mut slices = Slices::new(name("acme-1"), 1);
+    let mut told_duty = |federation: &Federation| {
+        let mut state = federation.state.clone();
+        state.federation = Some(FederationId([1; 16]));
+        slices.advance(state.into(), Standing::default().into());
+        let slice = slices.of(&name("acme-2")).unwrap();
+        slice.placements[&key()]
+            .orders
+            .quorum
+            .as_ref()
+            .unwrap()
+            .duty
+    };
+    federation.lose_and_fence("acme-2");
+    assert_eq!(told_duty(&federation), None);
+    federation.come_back("acme-2");
+    assert_eq!(told_duty(&federation), Some(Duty::Join));
+}
