@@ -246,12 +246,13 @@ impl Watched {
         // A database whose query has failed answers without its gauges.
         if sample.position > 0 || sample.timeline > 0 {
             self.copy.position = sample.position;
+            // Commits that wait use up the connections, until the query gets none.
+            self.copy.commits_wait = sample.log.commits_wait;
         }
         // A database that has lost its source names the timeline of its last restart point.
         self.copy.timeline = self.copy.timeline.max(sample.timeline);
         self.copy.refuses_primary = sample.refuses_primary;
         self.copy.is_busy = sample.is_busy;
-        self.copy.commits_wait = sample.log.commits_wait;
         self.copy.log_start = sample.log.start;
         self.copy.older = sample.older;
         match self.target.role {

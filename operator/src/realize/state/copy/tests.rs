@@ -128,3 +128,17 @@ async fn an_answer_without_gauges_leaves_the_position_of_a_promotion() {
     let positions = samples.map(|sample| poll(&mut watched, 1, sample).position);
     assert_eq!(positions, [900, 900, 0]);
 }
+
+#[tokio::test]
+async fn commits_still_wait_in_a_primary_that_has_no_connection_left_for_the_query() {
+    let mut watched = Watched::new(target(DataDriver::CloudNativePG, Role::Primary));
+    let probe = watched.target.probe;
+    let waiting = |flag| {
+        probe.read(&format!(
+            "cnpg_hanse_timeline 1\ncnpg_hanse_commits_wait {flag}\n"
+        ))
+    };
+    assert!(poll(&mut watched, 2, waiting(1)).commits_wait);
+    assert!(poll(&mut watched, 4, probe.read("cnpg_collector_up 0\n")).commits_wait);
+    assert!(!poll(&mut watched, 6, waiting(0)).commits_wait);
+}
