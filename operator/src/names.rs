@@ -10,6 +10,7 @@ mod catalog;
 mod external;
 mod follow;
 mod limit;
+mod outbox;
 mod probes;
 mod recent;
 mod reply;

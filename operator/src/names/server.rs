@@ -20,6 +20,7 @@ use tracing::info;
 use super::{
     catalog::Catalog,
     limit::{RateLimit, Verdict},
+    outbox::{BURST, Outbox},
     recent::{LIFETIME, PlainQuery, Recent},
     reply::{MAX_PAYLOAD, Responder},
 };
@@ -101,39 +102,55 @@ impl NameServer {
 
     async fn serve_udp(&self, socket: UdpSocket) {
         let (mut limit, started) = (RateLimit::new(self.rate_limit), Instant::now());
-        let (mut recent, mut catalog) = (Recent::<IntCounter>::new(), self.catalog.clone());
-        let mut packet = [0; MAX_PAYLOAD as usize];
+        let (mut recent, mut catalog) = (Recent::new(), self.catalog.clone());
+        let (mut packet, mut outbox) = ([0; MAX_PAYLOAD as usize], Outbox::default());
         loop {
-            let Ok((length, client)) = socket.recv_from(&mut packet).await else {
-                continue;
-            };
-            let (packet, now) = (&packet[..length], Instant::now());
-            let verdict = limit.admit(client.ip(), (now - started).as_secs());
-            if verdict == Verdict::Drop {
-                self.counter("dropped").inc();
-                continue;
-            }
+            let mut received = socket.recv_from(&mut packet).await;
             if catalog.has_changed().unwrap_or(true) {
                 catalog.mark_unchanged();
                 recent.clear();
             }
-            let query = PlainQuery::of(packet).filter(|_| verdict == Verdict::Answer);
-            let query = query.map(|query| (recent.position(&query, random()), query));
-            if let Some((position, query)) = &query
-                && let Some((bytes, counter)) = recent.get(*position, query, now)
-            {
-                counter.inc();
-                let _ = socket.send_to(bytes, client).await;
-            } else if let Some((bytes, counter)) = self.datagram(packet, &verdict) {
-                if let Some((position, query)) = query {
-                    // The end of the lease changes the answers, and not the catalog.
-                    let lease_ends = catalog.borrow().lease_ends.filter(|end| *end > now);
-                    let until = lease_ends.into_iter().fold(now + LIFETIME, Instant::min);
-                    recent.put(position, query, &bytes, counter, until);
+            for number in 1..=BURST {
+                let Ok((length, client)) = received else {
+                    break;
+                };
+                let verdict = limit.admit(client.ip(), started.elapsed().as_secs());
+                if let Some(reply) = self.answer_udp(&packet[..length], &verdict, &mut recent) {
+                    outbox.push(reply, client);
                 }
-                let _ = socket.send_to(&bytes, client).await;
+                if number < BURST {
+                    received = socket.try_recv_from(&mut packet);
+                }
             }
+            outbox.send(&socket).await;
         }
+    }
+
+    /// The encoded reply, from the recent replies if they have it.
+    fn answer_udp(
+        &self,
+        packet: &[u8],
+        verdict: &Verdict,
+        recent: &mut Recent<IntCounter>,
+    ) -> Option<Vec<u8>> {
+        if *verdict == Verdict::Drop {
+            self.counter("dropped").inc();
+            return None;
+        }
+        let Some(query) = PlainQuery::of(packet).filter(|_| *verdict == Verdict::Answer) else {
+            return Some(self.datagram(packet, verdict)?.0);
+        };
+        let (position, now) = (recent.position(&query, random()), Instant::now());
+        if let Some((bytes, counter)) = recent.get(position, &query, now) {
+            counter.inc();
+            return Some(bytes.to_vec());
+        }
+        // The end of the lease changes the answers, and not the catalog.
+        let lease_ends = self.catalog.borrow().lease_ends.filter(|end| *end > now);
+        let until = lease_ends.into_iter().fold(now + LIFETIME, Instant::min);
+        let (bytes, counter) = self.datagram(packet, verdict)?;
+        recent.put(position, query, &bytes, counter, until);
+        Some(bytes)
     }
 
     /// The encoded reply over UDP, and the counter of its result.
