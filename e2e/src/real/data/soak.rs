@@ -6,7 +6,7 @@
 mod faults;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io::{self, Write as _},
     time::Duration,
 };
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use self::faults::Fault;
 pub use super::writes::Availability;
-use super::{Drill, FILES, HOME, MEMBERS, shop, writes};
+use super::{Drill, FILES, HOME, MEMBERS, shop};
 use crate::condition::await_condition;
 
 /// A database that rejoins is cloned anew, and two members may do so one after the other.
@@ -63,9 +63,8 @@ pub async fn run(seed: u64, minutes: u64) -> Result<Report> {
     let memory_at_start = drill.memory().await?;
     let mut load = drill.fleet.start_load_at(shop::HOST_NAME, "200ms").await?;
     let (began, mut random) = (Instant::now(), StdRng::seed_from_u64(seed));
-    let mut faults = Vec::new();
+    let (mut faults, mut known_bounds) = (Vec::new(), BTreeSet::new());
     while began.elapsed() < Duration::from_mins(minutes) {
-        let since_ms = writes::now_ms()?;
         for fault in Fault::draw(&mut random) {
             let safety = drill.safety().await?;
             let line = format!("{} s, {safety}: {fault:?}", began.elapsed().as_secs());
@@ -74,7 +73,7 @@ pub async fn run(seed: u64, minutes: u64) -> Result<Report> {
             injected.with_context(|| format!("seed {seed}, {line}"))?;
             faults.push(line);
         }
-        let healed = Box::pin(drill.heal_and_judge(since_ms)).await;
+        let healed = Box::pin(drill.heal_and_judge(&mut known_bounds)).await;
         healed.with_context(|| format!("seed {seed}, after {faults:#?}"))?;
     }
     load.stdin.take();
@@ -137,8 +136,8 @@ impl Drill {
         self.await_clients(&[shop::CUSTOMER]).await
     }
 
-    /// The volume may lack the writes after a bound that Hanse has reported for a loss since `since_ms`.
-    async fn heal_and_judge(&mut self, since_ms: u64) -> Result<()> {
+    /// The volume may lack the writes after a bound that Hanse has reported since the last call.
+    async fn heal_and_judge(&mut self, known_bounds: &mut BTreeSet<u64>) -> Result<()> {
         self.heal().await?;
         let outages = self.shell(HOME, "kubectl hanse outages -o json").await?;
         let outages: Vec<Value> = serde_json::from_str(&outages)?;
@@ -149,8 +148,7 @@ impl Drill {
             .flatten()
             .filter(|loss| loss["workload"] == format!("amber/shop/{}", FILES.name))
             .filter_map(|loss| loss["afterMs"].as_u64());
-        // A copy is older than its fault by at most `maxLoss`.
-        let bound = bounds.filter(|bound| bound + 30_000 >= since_ms).min();
+        let bound = bounds.filter(|bound| known_bounds.insert(*bound)).min();
         self.judge_by("soak", &[bound, None]).await
     }
 
