@@ -66,7 +66,7 @@ pub async fn run(seed: u64, minutes: u64) -> Result<Report> {
     let (mut faults, mut known_bounds) = (Vec::new(), BTreeSet::new());
     while began.elapsed() < Duration::from_mins(minutes) {
         for fault in Fault::draw(&mut random) {
-            let safety = drill.safety().await?;
+            let safety = drill.safety().await;
             let line = format!("{} s, {safety}: {fault:?}", began.elapsed().as_secs());
             writeln!(io::stderr(), "{line}")?;
             let injected = Box::pin(drill.inject(fault, safety == "Safe")).await;
@@ -113,10 +113,10 @@ impl Drill {
         Ok(serde_json::from_str(&report.await?)?)
     }
 
-    async fn safety(&self) -> Result<String> {
-        let report = self.status_report().await?;
-        let safety = report["safety"].as_str();
-        Ok(safety.with_context(|| report.to_string())?.to_owned())
+    /// A cluster that has just booted may give no answer.
+    async fn safety(&self) -> String {
+        let report = self.status_report().await.unwrap_or_default();
+        report["safety"].as_str().unwrap_or("no answer").to_owned()
     }
 
     /// Ends the maintenance, reverts bad edits as Git would, and waits until the shop is whole and its clients write.
@@ -130,6 +130,10 @@ impl Drill {
             let states = self.shell(HOME, get).await?;
             let count = |state| states.matches(state).count();
             ensure!(count("Current") == 4 && count("Settled") == 3, "{states}");
+            let get = "kubectl get clusters.postgresql.cnpg.io orders -n shop -o jsonpath={..standbyNamesPre}";
+            let set = self.shell(HOME, get).await?;
+            let followers = MEMBERS.iter().filter(|member| set.contains(*member));
+            ensure!(followers.count() == 2, "the synchronous set is {set}");
             Ok(())
         })
         .await?;
