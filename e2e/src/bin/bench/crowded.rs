@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use hanse_crds::FederatedWorkload;
 use hanse_e2e::{Fleet, Links, MemberPlan, yaml};
-use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::{apps::v1::Deployment, core::v1::ConfigMap};
 use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams, PostParams},
@@ -97,22 +97,22 @@ pub(super) async fn run(workloads: u32) -> Result<Value> {
     }))
 }
 
-/// The time in which a plain client gives the other members one Deployment of one replica for each of the `shares`.
+/// The time in which a plain client writes an inventory and a Deployment of one replica into the other members, for each of the `shares`.
 async fn create_plainly(fleet: &Fleet, lost: &str, shares: usize) -> Result<Duration> {
-    let mut apis = Vec::new();
-    for member in MEMBERS.into_iter().filter(|member| *member != lost) {
-        apis.push(Api::<Deployment>::namespaced(
-            fleet.client(member)?,
-            NAMESPACE,
-        ));
-    }
-    let began = Instant::now();
+    let others = MEMBERS.into_iter().filter(|member| *member != lost);
+    let clients = others
+        .map(|member| fleet.client(member))
+        .collect::<Result<Vec<_>>>()?;
+    let (params, began) = (PatchParams::apply("bench"), Instant::now());
     stream::iter((0..shares).map(anyhow::Ok))
-        .try_for_each_concurrent(16 * apis.len(), async |number| {
-            let name = format!("plain-{number}");
+        .try_for_each_concurrent(16 * clients.len(), async |number| {
+            let (client, name) = (&clients[number % clients.len()], format!("plain-{number}"));
+            let inventory = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"objects": name}});
+            let inventories = Api::<ConfigMap>::namespaced(client.clone(), NAMESPACE);
+            inventories.patch(&name, &params, &Patch::Apply(inventory)).await?;
             let object: Deployment = serde_yaml::from_str(&deployment(&name, 1, number % 4 < 2))?;
-            let (api, params) = (&apis[number % apis.len()], PatchParams::apply("bench"));
-            api.patch(&name, &params, &Patch::Apply(object)).await?;
+            let deployments = Api::<Deployment>::namespaced(client.clone(), NAMESPACE);
+            deployments.patch(&name, &params, &Patch::Apply(object)).await?;
             Ok(())
         })
         .await?;
