@@ -244,9 +244,13 @@ impl Watched {
         self.refuses_writes = sample.is_writable == Some(false);
         self.copy.problem = sample.problem;
         // A database whose query has failed answers without its gauges.
-        if sample.position > 0 || sample.timeline > 0 {
+        let has_gauges = sample.position > 0 || sample.timeline > 0;
+        if has_gauges {
             self.copy.position = sample.position;
-            // Commits that wait use up the connections, until the query gets none.
+        }
+        // Commits that wait use up the connections, until the query gets none. An unready database may be down instead, and a primary
+        // whose commits wait may replace the data of its followers.
+        if has_gauges || !self.is_ready {
             self.copy.commits_wait = sample.log.commits_wait;
         }
         // A database that has lost its source names the timeline of its last restart point.

@@ -142,3 +142,13 @@ async fn commits_still_wait_in_a_primary_that_has_no_connection_left_for_the_que
     assert!(poll(&mut watched, 4, probe.read("cnpg_collector_up 0\n")).commits_wait);
     assert!(!poll(&mut watched, 6, waiting(0)).commits_wait);
 }
+
+#[tokio::test]
+async fn a_primary_that_is_down_does_not_count_as_waiting_for_a_follower() {
+    let mut watched = Watched::new(target(DataDriver::CloudNativePG, Role::Primary));
+    let probe = watched.target.probe;
+    let waiting = probe.read("cnpg_hanse_timeline 1\ncnpg_hanse_commits_wait 1\n");
+    watched.is_ready = false;
+    assert!(poll(&mut watched, 2, waiting).commits_wait);
+    assert!(!poll(&mut watched, 4, probe.read("cnpg_collector_up 0\n")).commits_wait);
+}
