@@ -57,7 +57,7 @@ enum Bench {
     Soak(soak::Arguments),
     /// The outage that a client sees. Needs root, containerd and unbound.
     Traffic(traffic::Arguments),
-    /// The outage and the loss of data. Needs root, containerd, postgresql-15 and restic.
+    /// The outage and the loss of data. Needs root, containerd, postgresql-15, rsync and restic 0.17 or newer.
     Data(data::Arguments),
     /// The cost of bad edits. Needs root, containerd, postgresql-15 and unbound.
     Rollout(rollout::Arguments),
