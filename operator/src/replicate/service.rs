@@ -347,6 +347,9 @@ impl RaftApi for RaftService {
         let mandate = self.check_candidate(&rpc.vote, &message.mandate).await?;
         rpc.leadership_transfer = self.is_open_to(&rpc.vote).await?;
         let mut response = wire::write_vote_response(&self.raft.vote(rpc).await.map_err(stopped)?);
+        // While the request waited for the engine, this voter may have taken over the candidate's term as a challenged leader.
+        // The engine then grants the vote, so the answer is withheld.
+        self.admit(&extensions, message.target.as_ref(), speaker)?;
         if response.granted {
             self.elections.begin();
             if let Some(mandate) = mandate {
