@@ -36,7 +36,7 @@ pub async fn run() -> Result<()> {
 /// Lets the operators of a machine run only for a moment every 0.3 s. That is often enough for Raft's heartbeats, and too seldom for leases.
 pub(super) async fn starve(machine: &Machine, seconds: u32) -> Result<()> {
     let script = format!(
-        "operators=$(pgrep --full '^/usr/local/bin/hanse-operator run'); \
+        "operators=$(pgrep --full '^/usr/local/bin/hanse-operator run') || {{ echo no operator runs >&2; exit 1; }}; \
          while [ $SECONDS -lt {seconds} ]; do kill -STOP $operators; sleep 0.3; kill -CONT $operators; done; true"
     );
     machine.on_node(&["bash", "-c", &script]).await.map(drop)

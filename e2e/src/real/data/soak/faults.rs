@@ -73,7 +73,15 @@ impl Drill {
                 self.outlive(member, was_safe).await?;
                 self.connect(member, true).await
             }
-            Fault::Slow(member) => gray::starve(self.fleet.machine(member)?, SLOW_SECONDS).await,
+            Fault::Slow(member) => {
+                let machine = self.fleet.machine(member)?;
+                // The previous fault may have ended the operators.
+                let starved =
+                    await_condition("the operators starve", SURVIVES_WITHIN, async || {
+                        gray::starve(machine, SLOW_SECONDS).await
+                    });
+                Ok(starved.await?)
+            }
             Fault::Drain(member) => {
                 self.retry(member, &format!("kubectl hanse drain {member}"))
                     .await
