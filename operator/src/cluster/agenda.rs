@@ -21,6 +21,7 @@ use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     sync::Notify,
+    task::yield_now,
     time::{Instant, sleep, sleep_until},
 };
 use tokio_util::sync::CancellationToken;
@@ -158,6 +159,10 @@ impl<K: Ord + Clone> Agenda<K> {
         while !stop.is_cancelled() {
             self.call_due(&mut later);
             for key in self.take(limit, &busy) {
+                // This round ends the key's wait.
+                if let Some(wait) = later.get_mut(&key) {
+                    wait.at = None;
+                }
                 busy.insert(key.clone());
                 let round = Box::pin(round(key.clone()));
                 running.push(async move { (key, round.await) });
@@ -169,23 +174,22 @@ impl<K: Ord + Clone> Agenda<K> {
                 Some((key, next)) = running.next() => {
                     busy.remove(&key);
                     put_off(&mut later, key, next);
+                    // A round may end without waiting for anything. Hundreds in a row would hold up this task's other jobs, and the
+                    // heartbeats on the same thread.
+                    yield_now().await;
                 }
                 () = wait_until(wake) => {}
             }
         }
     }
 
-    /// Moves the keys whose wait is over to the due keys, and removes keys that are due from the waiting ones.
+    /// Moves the keys whose wait is over to the due keys.
     fn call_due(&self, later: &mut BTreeMap<K, Later>) {
         let now = Instant::now();
         let mut due = self.due();
         for (key, wait) in later.iter_mut() {
-            let ripe = wait.at.is_some_and(|at| at <= now);
-            if ripe {
+            if wait.at.take_if(|at| *at <= now).is_some() {
                 due.usual.insert(key.clone());
-            }
-            if ripe || due.usual.contains(key) || due.urgent.contains(key) {
-                wait.at = None;
             }
         }
     }
@@ -252,7 +256,7 @@ async fn wait_until(at: Option<Instant>) {
 
 #[cfg(test)]
 mod tests {
-    use std::cell::RefCell;
+    use std::cell::{Cell, RefCell};
 
     use super::*;
 
@@ -324,6 +328,38 @@ mod tests {
         assert_eq!(first, ["api", "web"].into());
         assert_eq!(agenda.gather(pace).await, ["web"].into());
         assert_eq!(begun.elapsed(), Duration::from_millis(1_130));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_mark_ends_the_wait_of_a_key() {
+        let (agenda, stop) = (Agenda::new(), CancellationToken::new());
+        let (began, starts) = (Instant::now(), RefCell::new(Vec::new()));
+        let working = agenda.work(2, &stop, |_| async {
+            starts.borrow_mut().push(began.elapsed().as_secs());
+            sleep(Duration::from_secs(3)).await;
+            Next::After(Duration::from_secs(4))
+        });
+        let marking = async {
+            agenda.mark("web");
+            sleep(Duration::from_secs(5)).await;
+            agenda.mark("web");
+            sleep(Duration::from_secs(8)).await;
+            stop.cancel();
+        };
+        tokio::join!(working, marking);
+        assert_eq!(starts.into_inner(), [0, 5, 12]);
+    }
+
+    #[tokio::test]
+    async fn another_job_of_the_task_runs_between_rounds_that_never_wait() {
+        let (agenda, stop, ended) = (Agenda::new(), CancellationToken::new(), Cell::new(0));
+        agenda.mark_all(0..500);
+        let working = agenda.work(64, &stop, |_| async {
+            ended.set(ended.get() + 1);
+            Next::Done
+        });
+        tokio::join!(working, async { stop.cancel() });
+        assert_eq!(ended.get(), 1);
     }
 
     #[tokio::test(start_paused = true)]

@@ -11,7 +11,10 @@ use hanse_core::{
 };
 use hanse_crds::FederatedWorkload;
 use kube::Api;
-use tokio::time::{Duration, sleep};
+use tokio::{
+    task::yield_now,
+    time::{Duration, sleep},
+};
 use tracing::warn;
 
 use super::{
@@ -104,6 +107,8 @@ impl Workloads<'_> {
             let keys = Vec::from_iter(due.gather(PACE).await);
             let mut written = Vec::new();
             for batch in keys.chunks(BATCH) {
+                // A status that has not changed waits for nothing, and would give this task's other jobs no turn.
+                yield_now().await;
                 self.cluster.backlog.is_short().await;
                 let writes = stream::iter(batch.to_vec())
                     .map(async |key| self.write(&key).await.map_err(|error| (key, error)));
