@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use hanse_core::{active::Role, id::WorkloadKey, slice::Slice};
+use hanse_core::{
+    active::Role,
+    id::WorkloadKey,
+    slice::{AssignedPlacement, Slice},
+};
 use tokio::time::{Instant, sleep_until};
 
 use super::{
@@ -84,16 +88,9 @@ impl Triggers<'_> {
             }
             // Workloads whose row is gone are marked too: their round drops their report and deletes nothing.
             if let Some(last) = &last {
-                // Missing replicas come before surplus replicas. The successor of a `Single` waits for its removal.
-                let is_awaited = |key: &&WorkloadKey| {
-                    slice.placements.contains_key(*key)
-                        || slice
-                            .removals
-                            .get(*key)
-                            .is_some_and(|removal| removal.stops)
-                };
                 agenda.mark_all(slice.changed_here(last).cloned());
-                agenda.mark_first(slice.changed_here(last).filter(is_awaited).cloned());
+                let changed = slice.changed_here(last);
+                agenda.mark_first(changed.filter(|key| is_awaited(last, &slice, key)).cloned());
                 self.reporter
                     .forget_departed(&slice, slice.changed_here(last));
             } else {
@@ -162,5 +159,45 @@ impl Triggers<'_> {
                 changed = standing.changed() => if changed.is_err() { return },
             }
         }
+    }
+}
+
+/// Whether replicas wait for the change of this workload from `last` to `slice`. The successor of a `Single` waits for its removal.
+fn is_awaited(last: &Slice, slice: &Slice, key: &WorkloadKey) -> bool {
+    let before = last.placements.get(key).map(Arc::as_ref);
+    let placement = slice.placements.get(key);
+    placement.is_some_and(|placement| is_new_work(before, placement))
+        || slice.removals.get(key).is_some_and(|removal| removal.stops)
+}
+
+/// When a silent member is lost, its surged replicas only get a new epoch. They must not overtake the replicas that are still missing.
+fn is_new_work(before: Option<&AssignedPlacement>, placement: &AssignedPlacement) -> bool {
+    let renewed = before.map(|before| AssignedPlacement {
+        epoch: placement.epoch,
+        ..before.clone()
+    });
+    renewed.as_ref() != Some(placement)
+}
+
+#[cfg(test)]
+mod tests {
+    use hanse_core::id::Epoch;
+
+    use super::*;
+
+    #[test]
+    fn a_new_epoch_alone_is_no_new_work() {
+        let surged = AssignedPlacement::default();
+        let kept = AssignedPlacement {
+            epoch: Epoch(7),
+            ..surged.clone()
+        };
+        let standby = AssignedPlacement {
+            prepared: true,
+            ..surged.clone()
+        };
+        assert!(is_new_work(None, &surged));
+        assert!(!is_new_work(Some(&surged), &kept));
+        assert!(is_new_work(Some(&standby), &kept));
     }
 }
