@@ -171,17 +171,18 @@ fn is_awaited(last: &Slice, slice: &Slice, key: &WorkloadKey) -> bool {
 }
 
 /// When a silent member is lost, its surged replicas only get a new epoch. They must not overtake the replicas that are still missing.
+/// Data never surges, and the next primary may wait for any round of a copy.
 fn is_new_work(before: Option<&AssignedPlacement>, placement: &AssignedPlacement) -> bool {
     let renewed = before.map(|before| AssignedPlacement {
         epoch: placement.epoch,
         ..before.clone()
     });
-    renewed.as_ref() != Some(placement)
+    placement.role.is_some() || renewed.as_ref() != Some(placement)
 }
 
 #[cfg(test)]
 mod tests {
-    use hanse_core::id::Epoch;
+    use hanse_core::{data, id::Epoch};
 
     use super::*;
 
@@ -199,5 +200,14 @@ mod tests {
         assert!(is_new_work(None, &surged));
         assert!(!is_new_work(Some(&surged), &kept));
         assert!(is_new_work(Some(&standby), &kept));
+    }
+
+    #[test]
+    fn the_demotion_of_an_unchanged_copy_goes_first() {
+        let copy = AssignedPlacement {
+            role: Some(data::Role::Diverged),
+            ..AssignedPlacement::default()
+        };
+        assert!(is_new_work(Some(&copy), &copy));
     }
 }
