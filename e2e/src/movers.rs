@@ -33,6 +33,8 @@ pub fn mover(operator: &Path, work: &Path, role: &str, data: u16, status: u16) -
             format!("--source=127.0.0.1:{data}"),
             format!("--status-listen=127.0.0.1:{status}"),
         ])
+        // As in the mover's pod.
+        .env("MALLOC_ARENA_MAX", "1")
         .stdout(Stdio::null())
         .kill_on_drop(true);
     Ok(command.spawn()?)

@@ -321,6 +321,8 @@ fn mover_pod(site: &Site<'_>, claims: &[Claim<'_>]) -> Value {
     let container = json!({
         "name": "mover", "image": site.image.image, "volumeMounts": mounts, "securityContext": security(site.spec),
         "args": ["mover", format!("--role={role}"), format!("--source={name}:{}", DRIVER.port), format!("--interval={interval}s")],
+        // Each copy has new threads. With glibc's default, the arena of each thread would keep the memory of a whole directory.
+        "env": [{"name": "MALLOC_ARENA_MAX", "value": "1"}],
         "readinessProbe": {"httpGet": {"path": "/readyz", "port": DRIVER.probe.port}, "periodSeconds": 1, "timeoutSeconds": 3},
         "resources": {"requests": {"cpu": cpu, "memory": "64Mi"}, "limits": {"memory": "1Gi"}},
     });
