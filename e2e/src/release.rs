@@ -25,7 +25,7 @@ impl Release {
         })
     }
 
-    /// A released commit. Its first use builds it, which takes minutes; only its sources and two programs are kept.
+    /// A released commit. Its first use builds it, which takes minutes. All releases share one build directory.
     pub async fn of_commit(commit: &str) -> Result<Self> {
         let sources = workspace::target_dir().join("releases").join(commit);
         let binaries = Binaries::in_directory(&sources);
@@ -40,16 +40,19 @@ impl Release {
                 .await
                 .context("a shallow clone lacks the releases: run `git fetch --unshallow`")?;
             tar::Archive::new(fs::File::open(archive)?).unpack(&sources)?;
+            let profile = workspace::root().join("e2e/releases/profile.toml");
+            let profile = format!("--config={}", profile.display());
             let arguments = [
                 "--locked",
-                "--target-dir=target",
+                &profile,
+                "--profile=released",
+                "--target-dir=../target",
                 "--bin=hanse-operator",
                 "--bin=kubectl-hanse",
             ];
             let built = Binaries::build(&sources, &arguments).await?;
             fs::rename(built.cli(), binaries.cli())?;
             fs::rename(built.operator(), binaries.operator())?;
-            fs::remove_dir_all(sources.join("target"))?;
         }
         Ok(Self { sources, binaries })
     }
