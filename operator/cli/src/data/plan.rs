@@ -226,14 +226,21 @@ pub(super) fn resync(status: &FederatedWorkloadStatus, member: &str) -> Result<P
     } else {
         ""
     };
+    // A database's follower is removed and placed anew, and an excluded member gets no new follower.
+    let exclusion = status.excluded.iter().find(|row| row.member == member);
+    let replacement = match exclusion.filter(|_| data.consistency == "Transactional") {
+        Some(exclusion) => format!(
+            ". {member} gets no new copy while it cannot host the workload: {}",
+            clean(&exclusion.message)
+        ),
+        None => format!(", and replaced by the data in {primary}"),
+    };
     Ok(Plan {
         decision: DataDecision::Resync {
             epoch: epoch(copy.epoch),
             member: name(member)?,
         },
-        consequence: format!(
-            "{kind} in {member} is deleted permanently, and replaced by the data in {primary}.{saved}"
-        ),
+        consequence: format!("{kind} in {member} is deleted permanently{replacement}.{saved}"),
         primary,
     })
 }

@@ -140,3 +140,19 @@ fn rewind_chooses_the_newest_copy_of_that_time_in_a_member_that_can_start() {
     status.excluded = vec![testing::exclusion("c", "Cordoned", "it is cordoned")];
     assert!(chosen(&status, 7).contains("b starts with its copy of 2026-01-01T03:00:00Z"));
 }
+
+#[test]
+fn resync_promises_no_new_database_to_a_drained_member() {
+    let mut status = status(workload(PlacementState::Ready, "Diverged"));
+    status.excluded = vec![testing::exclusion("b", "Drained", "its owner drains it")];
+    assert_eq!(
+        plan::resync(&status, "b").unwrap().consequence,
+        "The diverged data in b is deleted permanently, and replaced by the data in a."
+    );
+    status.data.as_mut().unwrap().consistency = "Transactional".into();
+    assert_eq!(
+        plan::resync(&status, "b").unwrap().consequence,
+        "The diverged data in b is deleted permanently. \
+         b gets no new copy while it cannot host the workload: its owner drains it."
+    );
+}
