@@ -197,7 +197,11 @@ impl Drill {
         }
         self.await_failover("riga").await?;
         self.judge("accepted_loss", &[HOME, "riga"], Some("bergen"))
-            .await
+            .await?;
+        for writes in &self.writes {
+            self.resync_home(writes.store).await?;
+        }
+        self.await_copies("riga", &[HOME], "Current").await
     }
 
     /// Waits until each workload is ready in `primary`, and the home has a copy from there. The home is resynced if it was ahead of the
@@ -211,8 +215,7 @@ impl Drill {
                 let status = self.status(*store).await?;
                 let copy = copy_in(&status, HOME)?;
                 if copy["state"] == "Diverged" {
-                    let resync = format!("kubectl hanse resync shop/{} {HOME} --yes", store.name);
-                    self.shell(HOME, &resync).await?;
+                    self.resync_home(*store).await?;
                 }
                 ensure!(
                     copy["state"] == "Current" && as_of(copy)? > promoted,
@@ -222,6 +225,25 @@ impl Drill {
             })
             .await?;
         }
+        Ok(())
+    }
+
+    /// A drained member gets no new follower, so a drain of the home is interrupted until the home follows again.
+    async fn resync_home(&self, store: Store) -> Result<()> {
+        let is_drained = self.status(store).await?["excludedBy"]["Drained"].is_u64();
+        let resync = format!("kubectl hanse resync shop/{} {HOME} --yes", store.name);
+        self.shell(HOME, &resync).await?;
+        if !is_drained {
+            return Ok(());
+        }
+        self.shell(HOME, "kubectl hanse uncordon lubeck").await?;
+        await_condition("the home is a follower again", SOON, async || {
+            let status = self.status(store).await?;
+            ensure!(copy_in(&status, HOME)?["state"] != "Diverged", "{status}");
+            Ok(())
+        })
+        .await?;
+        self.shell(HOME, "kubectl hanse drain lubeck").await?;
         Ok(())
     }
 
