@@ -8,7 +8,6 @@ use super::{Clients, Drill, FILES, HOME, MEMBERS, Outcomes, setup};
 use crate::{
     condition::{SOON, await_condition},
     real::Machine,
-    tool::output_of,
     workspace,
 };
 
@@ -28,7 +27,8 @@ const LIST_OBJECTS: &str =
 pub async fn run() -> Result<Outcomes> {
     let programs = workspace::target_dir().join("testbed/storage");
     let mut build = Command::new(workspace::root().join("e2e/testbed/storage/build.sh"));
-    output_of("the build of the CSI driver", build.arg(&programs), "").await?;
+    let status = build.arg(&programs).status().await?;
+    ensure!(status.success(), "failed to build the CSI driver");
     let programs = programs.to_string_lossy();
     let manifest = |store| {
         setup::example(store)
