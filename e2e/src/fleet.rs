@@ -358,11 +358,20 @@ async fn take_seat(
 }
 
 /// The lock files of which each running fleet holds one.
-pub(crate) fn turn_files() -> Vec<PathBuf> {
+fn turn_files() -> Vec<PathBuf> {
     let directory = workspace::target_dir().join("e2e");
     (0..FLEETS_AT_ONCE)
         .map(|turn| directory.join(format!("turn-{turn}.lock")))
         .collect()
+}
+
+/// Waits until no fleet runs, and keeps new fleets from starting: for a story that needs all processors.
+pub(crate) async fn all_turns() -> std::io::Result<Vec<FileLock>> {
+    let mut turns = Vec::new();
+    for file in turn_files() {
+        turns.push(FileLock::acquire(&file).await?);
+    }
+    Ok(turns)
 }
 
 async fn turn() -> std::io::Result<FileLock> {

@@ -24,7 +24,9 @@ use tokio::{
 };
 
 use crate::{
-    Binaries, SOON, await_condition, free_ports,
+    Binaries, SOON, await_condition,
+    fleet::all_turns,
+    free_ports,
     movers::{await_copy, mover, request},
     tool::output_of,
     workspace::WorkDir,
@@ -85,6 +87,8 @@ pub struct Figures {
 /// Makes and opens `copies` copies. It needs root, `sqlite3`, Redis and git.
 pub async fn run(copies: usize) -> Result<Figures> {
     let (binaries, work) = (Binaries::ready().await?, WorkDir::create("paused")?);
+    // A pause has a time limit, which a busy machine exceeds.
+    let _turns = all_turns().await?;
     let (operator, work) = (binaries.operator(), work.path());
     fs::write(work.join("password"), "paused")?;
     fs::write(work.join("pause"), "true")?;

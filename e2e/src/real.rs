@@ -29,7 +29,7 @@ pub use self::{client::HttpClient, machine::Machine, switch::Switch};
 use self::{machine::Software, switch::Family};
 use crate::{
     binaries::Binaries,
-    fleet::turn_files,
+    fleet::all_turns,
     lock::FileLock,
     package::{Archive, Image, Packages},
     testbed::Testbed,
@@ -89,10 +89,7 @@ impl RealFleet {
         let testbed = Testbed::ready().await?;
         let node_programs = Testbed::node_programs().await?;
         let binaries = Binaries::ready().await?;
-        let mut turns = Vec::new();
-        for file in turn_files() {
-            turns.push(FileLock::acquire(&file).await?);
-        }
+        let turns = all_turns().await?;
         let mut work = WorkDir::create(name)?;
         work.keep();
         eprintln!("the logs of {name} are in {}", work.path().display());
