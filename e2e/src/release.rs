@@ -25,7 +25,7 @@ impl Release {
         })
     }
 
-    /// A released commit. Its first use builds it, which takes minutes. All releases share one build directory.
+    /// A released commit. Its first use builds it, which takes minutes; only its sources and two programs are kept.
     pub async fn of_commit(commit: &str) -> Result<Self> {
         let sources = workspace::target_dir().join("releases").join(commit);
         let binaries = Binaries::in_directory(&sources);
@@ -46,13 +46,15 @@ impl Release {
                 "--locked",
                 &profile,
                 "--profile=released",
-                "--target-dir=../target",
+                // In a shared directory, Cargo could take the crates of another release for this release's crates.
+                "--target-dir=target",
                 "--bin=hanse-operator",
                 "--bin=kubectl-hanse",
             ];
             let built = Binaries::build(&sources, &arguments).await?;
             fs::rename(built.cli(), binaries.cli())?;
             fs::rename(built.operator(), binaries.operator())?;
+            fs::remove_dir_all(sources.join("target"))?;
         }
         Ok(Self { sources, binaries })
     }
