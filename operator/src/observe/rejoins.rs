@@ -61,7 +61,7 @@ pub(super) async fn run(uplink: &Uplink) {
                     propose(uplink, &copy).await;
                     Attempt {
                         at: Instant::now(),
-                        wait: last.map_or(LOOK_EVERY, |last| (last.wait * 2).min(MAX_WAIT)),
+                        wait: last.map_or(LOOK_EVERY, |last| longer(last.wait)),
                     }
                 }
             };
@@ -72,6 +72,12 @@ pub(super) async fn run(uplink: &Uplink) {
             return;
         }
     }
+}
+
+/// The wait after a further rejection. It grows slowly: the slice does not show when a former primary has stopped, and the workload
+/// lacks a follower from then until the next proposal.
+fn longer(wait: Duration) -> Duration {
+    (wait + wait / 6).min(MAX_WAIT)
 }
 
 fn due_copies(slice: &Slice) -> Vec<DueCopy> {
@@ -121,5 +127,38 @@ async fn propose(uplink: &Uplink, copy: &DueCopy) {
             info!(%workload, %member, %rejection, "a copy cannot rejoin yet");
         }
         Ok(Err(_)) | Err(_) => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The times of the proposals after the first, while the ledger rejects each proposal.
+    fn proposals() -> impl Iterator<Item = Duration> {
+        let waits = std::iter::successors(Some(LOOK_EVERY), |wait| Some(longer(*wait)));
+        waits.scan(Duration::ZERO, |elapsed, wait| {
+            *elapsed += wait;
+            Some(*elapsed)
+        })
+    }
+
+    #[test]
+    fn a_rejoin_follows_soon_after_a_slow_stop() {
+        for stopped in (1..=600).map(Duration::from_secs) {
+            let accepted = proposals().find(|time| *time >= stopped).unwrap();
+            assert!(
+                accepted <= stopped + stopped / 5 + LOOK_EVERY,
+                "stopped after {stopped:?}, proposed after {accepted:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_lasting_rejection_costs_few_entries_of_the_ledger() {
+        let within = |limit| proposals().take_while(|time| *time <= limit).count();
+        let first_hour = within(Duration::from_hours(1));
+        assert!(first_hour <= 40, "{first_hour}");
+        assert!(within(Duration::from_hours(2)) - first_hour <= 7);
     }
 }
