@@ -12,6 +12,8 @@ use hanse_e2e::{
 };
 use serde_json::{Map, json};
 
+use crate::require;
+
 /// The parts that run on real pods with `commit: Quorum`, and beside real writers.
 const QUORUM: &str = "quorum";
 const PAUSED: &str = "paused";
@@ -35,6 +37,12 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     let is_asked = |part: &str| {
         !arguments.copies_only && arguments.only.as_ref().is_none_or(|only| only == part)
     };
+    if is_asked(PAUSED) {
+        require(&["sqlite3", "redis-server", "git"])?;
+    }
+    if arguments.only.is_none() {
+        require(&["rsync", "restic"])?;
+    }
     let mut figures = Map::new();
     let mut stores = vec![FILES, ORDERS];
     stores.retain(|store| is_asked(store.name));

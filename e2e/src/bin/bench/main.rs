@@ -31,9 +31,9 @@ mod soak;
 mod traffic;
 mod usage;
 
-use std::time::Duration;
+use std::{env, time::Duration};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::{Parser, Subcommand};
 
 /// Measures Hanse with real control planes on this machine.
@@ -55,9 +55,9 @@ enum Bench {
     Bulk(bulk::Arguments),
     /// A long run without faults, or of the shop with faults.
     Soak(soak::Arguments),
-    /// The outage that a client sees. Needs root, containerd and unbound.
+    /// The outage that a client sees. Needs root, containerd, unbound, dnsperf, knot and haproxy.
     Traffic(traffic::Arguments),
-    /// The outage and the loss of data. Needs root, containerd, postgresql-15, rsync and restic 0.17 or newer.
+    /// The outage and the loss of data. Needs root, containerd, postgresql-15, sqlite3, redis-server, git, rsync and restic 0.17 or newer.
     Data(data::Arguments),
     /// The cost of bad edits. Needs root, containerd, postgresql-15 and unbound.
     Rollout(rollout::Arguments),
@@ -81,6 +81,18 @@ async fn main() -> Result<()> {
         Bench::Planner(arguments) => planner::run(&arguments),
         Bench::Ledger(arguments) => ledger::run(arguments).await,
     }
+}
+
+/// Fails unless each program is installed. A benchmark calls this first, because it starts some programs only after many minutes.
+fn require(programs: &[&str]) -> Result<()> {
+    let path = env::var_os("PATH").unwrap_or_default();
+    for program in programs {
+        ensure!(
+            env::split_paths(&path).any(|directory| directory.join(program).is_file()),
+            "this benchmark needs {program}: install it, and put it on the PATH"
+        );
+    }
+    Ok(())
 }
 
 /// The smallest sample that at least `percent` of all samples do not exceed. They are sorted, and at least one.

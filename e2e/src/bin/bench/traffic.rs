@@ -17,6 +17,7 @@ use tokio::{process::Child, time::sleep};
 use crate::{
     gateway,
     queries::{self, SHOP},
+    require,
 };
 
 const MEMBERS: [&str; 3] = ["lubeck", "bergen", "riga"];
@@ -43,6 +44,12 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
+    if !arguments.gateway_only {
+        require(&["dnsperf", "knotd"])?;
+    }
+    if !arguments.queries_only {
+        require(&["haproxy"])?;
+    }
     let mut figures = Map::new();
     if !(arguments.queries_only || arguments.gateway_only) {
         figures = Box::pin(outages()).await?;
