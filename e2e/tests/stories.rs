@@ -28,6 +28,8 @@ mod custom_kinds;
 mod dashboard;
 #[path = "definitions.rs"]
 mod definitions;
+#[path = "demo.rs"]
+mod demo;
 #[path = "drain.rs"]
 mod drain;
 #[path = "failover.rs"]

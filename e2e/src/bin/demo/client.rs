@@ -54,7 +54,12 @@ impl Client {
         let owner = &fleet.plan(home)?.owner;
         let host = format!("shop.apps.{owner}.example");
         let route = json!({"host": host, "to": {"kind": "Service", "name": WORKLOAD}, "ttl": format!("{}s", TTL.as_secs())});
-        let patch = json!([{"op": "add", "path": "/spec/manifests/2/spec/type", "value": "LoadBalancer"}, {"op": "add", "path": "/spec/traffic", "value": [route]}]);
+        // A rollout would stage the Service's type, which the host name needs in all hosts at once.
+        let patch = json!([
+            {"op": "remove", "path": "/spec/rollout"},
+            {"op": "add", "path": "/spec/manifests/2/spec/type", "value": "LoadBalancer"},
+            {"op": "add", "path": "/spec/traffic", "value": [route]},
+        ]);
         edit(fleet, home, &patch).await?;
         for site in &self.sites {
             let namespace = fleet.namespace_in(&site.member, owner, "shop")?;
@@ -113,9 +118,18 @@ impl Client {
     }
 }
 
-/// Takes the name away again: after the demo no controller gives a new host its load balancer.
+/// Returns the workload to the example's spec: after the demo no controller gives a new host its load balancer.
 pub(crate) async fn withdraw(fleet: &Fleet, home: &str) -> Result<()> {
-    edit(fleet, home, &json!([{"op": "remove", "path": "/spec/manifests/2/spec/type"}, {"op": "remove", "path": "/spec/traffic"}])).await
+    let patch = json!([
+        {"op": "remove", "path": "/spec/manifests/2/spec/type"},
+        {"op": "remove", "path": "/spec/traffic"},
+    ]);
+    edit(fleet, home, &patch).await?;
+    // Only then does `rollout` return, so that it has nothing to stage.
+    fleet
+        .await_value(home, "service/web", "shop", "{.spec.type}", "ClusterIP")
+        .await?;
+    fleet.apply_example(home, "web.yaml").await
 }
 
 async fn edit(fleet: &Fleet, home: &str, patch: &serde_json::Value) -> Result<()> {
