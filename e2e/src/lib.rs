@@ -55,4 +55,5 @@ pub use process::{Process, ProcessError};
 pub use proxy::{Direction, Flow, Proxy};
 pub use release::Release;
 pub use testbed::{Testbed, TestbedError, build_controller};
+pub use tool::missing_program;
 pub use view::View;

@@ -18,7 +18,7 @@ mod namespace;
 pub mod resolver;
 mod switch;
 
-use std::{env, fs, path::Path};
+use std::{fs, path::Path};
 
 use anyhow::{Context, Result};
 use flate2::read::GzDecoder;
@@ -33,7 +33,7 @@ use crate::{
     lock::FileLock,
     package::{Archive, Image, Packages},
     testbed::Testbed,
-    tool::output_of,
+    tool::{missing_program, output_of},
     workspace::WorkDir,
 };
 
@@ -49,8 +49,7 @@ pub fn obstacle() -> Option<String> {
     if !rustix::process::geteuid().is_root() {
         return Some("real pods need root".to_owned());
     }
-    let path = env::var_os("PATH").unwrap_or_default();
-    let missing = [
+    let missing = missing_program(&[
         "containerd",
         "ctr",
         "runc",
@@ -59,9 +58,7 @@ pub fn obstacle() -> Option<String> {
         "nsenter",
         "pkill",
         "/usr/lib/cni/ptp",
-    ]
-    .into_iter()
-    .find(|program| !env::split_paths(&path).any(|directory| directory.join(program).is_file()))?;
+    ])?;
     Some(format!(
         "real pods need {missing}, which `.ci/run pods` installs"
     ))

@@ -1,12 +1,22 @@
-//! Runs a program that ends by itself, such as kubectl, and returns its output.
+//! Finds installed programs, and runs a program that ends by itself, such as kubectl.
 
-use std::{process::Stdio, time::Duration};
+use std::{env, process::Stdio, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use tokio::{io::AsyncWriteExt, process::Command, time::timeout};
 
 /// Longer than any wait of kubectl or helm that a test asks for.
 const ENDS_WITHIN: Duration = Duration::from_mins(4);
+
+/// The first of `programs` that is not installed. Each is a name on the `PATH` or an absolute path.
+#[must_use]
+pub fn missing_program<'a>(programs: &[&'a str]) -> Option<&'a str> {
+    let path = env::var_os("PATH").unwrap_or_default();
+    programs
+        .iter()
+        .copied()
+        .find(|program| !env::split_paths(&path).any(|directory| directory.join(program).is_file()))
+}
 
 /// The standard output of a command that succeeds. An error has `name` and both outputs.
 pub(crate) async fn output_of(name: &str, command: &mut Command, input: &str) -> Result<String> {

@@ -31,10 +31,11 @@ mod soak;
 mod traffic;
 mod usage;
 
-use std::{env, time::Duration};
+use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail};
 use clap::{Parser, Subcommand};
+use hanse_e2e::missing_program;
 
 /// Measures Hanse with real control planes on this machine.
 #[derive(Debug, Parser)]
@@ -85,12 +86,8 @@ async fn main() -> Result<()> {
 
 /// Fails unless each program is installed. A benchmark calls this first, because it starts some programs only after many minutes.
 fn require(programs: &[&str]) -> Result<()> {
-    let path = env::var_os("PATH").unwrap_or_default();
-    for program in programs {
-        ensure!(
-            env::split_paths(&path).any(|directory| directory.join(program).is_file()),
-            "this benchmark needs {program}: install it, and put it on the PATH"
-        );
+    if let Some(program) = missing_program(programs) {
+        bail!("this benchmark needs {program}: install it, and put it on the PATH");
     }
     Ok(())
 }
