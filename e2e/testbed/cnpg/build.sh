@@ -21,10 +21,9 @@ PROGRAMS=/usr/lib/postgresql/$POSTGRESQL/bin
 export CGO_ENABLED=0 GOFLAGS="-trimpath -buildvcs=false" GOTOOLCHAIN=local GOWORK=off
 COMPILER_FLAGS=('-gcflags=all=-dwarf=false -l' '-gcflags=std=-dwarf=false')
 
-fail() {
-  echo "$1" >&2
-  exit 1
-}
+FUNCTIONS=$(dirname "$0")/../images.sh
+# shellcheck source=/dev/null
+source "$FUNCTIONS"
 
 # Prints the directory of the module.
 download() {
@@ -32,20 +31,6 @@ download() {
   report=$(go -C "$work" mod download -json "$MODULE@v$VERSION") || fail "failed to download $MODULE: $report"
   grep -qF "\"Sum\": \"$CHECKSUM\"" <<<"$report" || fail "$MODULE does not have the checksum $CHECKSUM: $report"
   sed -n 's/^\t"Dir": "\(.*\)",$/\1/p' <<<"$report"
-}
-
-# write_image NAME IMAGE CONFIG: packs the directory NAME as the only layer of OUT/NAME.tar, in the format of `docker save`.
-write_image() {
-  local parts=$work/$1.image digest
-  local pack=(tar --create --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner)
-  mkdir "$parts"
-  "${pack[@]}" --file="$parts/layer.tar" --directory="$work/$1" .
-  digest=$(sha256sum <"$parts/layer.tar")
-  cat >"$parts/config.json" <<END
-{"architecture": "$architecture", "os": "linux", "config": $3, "rootfs": {"type": "layers", "diff_ids": ["sha256:${digest%% *}"]}}
-END
-  echo "[{\"Config\": \"config.json\", \"Layers\": [\"layer.tar\"], \"RepoTags\": [\"$2\"]}]" >"$parts/manifest.json"
-  "${pack[@]}" --file="$out/$1.tar" --directory="$parts" config.json layer.tar manifest.json
 }
 
 operator_image() {
@@ -63,7 +48,7 @@ postgresql_image() {
     "${PROGRAMS%/*}"/lib/{dict_snowball,libpqwalreceiver,plpgsql}.so
     /bin/{cat,sh,sleep}
   )
-  mapfile -t libraries < <(ldd "${programs[@]}" | grep -oP '\s\K/\S+' | sort -u)
+  mapfile -t libraries < <(libraries_of "${programs[@]}")
   mkdir -p "$root"/{etc,tmp}
   chmod 1777 "$root/tmp"
   tar --create --dereference --hard-dereference --exclude=man --exclude=localtime --exclude=posix --exclude=right --directory=/ \
@@ -100,8 +85,8 @@ out=$(realpath "$1")
 # Tests run in several processes.
 exec 9<"$out"
 flock 9
-# The stamp is written last, and is void once this script changes.
-stamp=$(sha256sum <"$0")
+# The stamp is written last, and is void once either script changes.
+stamp=$(cat "$0" "$FUNCTIONS" | sha256sum)
 if [ -f "$out/operator.tar" ] && [ -f "$out/postgresql.tar" ] && [ -f "$out/operator.yaml" ] && grep -qsxF "$stamp" "$out/stamp"; then
   exit 0
 fi
