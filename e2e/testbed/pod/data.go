@@ -63,7 +63,7 @@ func open(kind, address string) store {
 }
 
 // Prints each acknowledged write with the server's reply and the time.
-func write(to store) {
+func write(to store, pause func()) {
 	prefix := fmt.Sprint(os.Getenv("HOSTNAME"), "-", time.Now().UnixMilli(), "-")
 	lastError := ""
 	for number := 0; ; number++ {
@@ -75,7 +75,7 @@ func write(to store) {
 			lastError = err.Error()
 			log.Print(err)
 		}
-		time.Sleep(writeEvery)
+		pause()
 	}
 }
 
@@ -87,20 +87,20 @@ func list(from store) {
 	fmt.Println(ids)
 }
 
-// A connection to PostgreSQL as the user app, with the simple query protocol.
+// PostgreSQL's start and the time, in Unix milliseconds.
+const startAndTime = "floor(extract(epoch FROM pg_postmaster_start_time()) * 1000) || ' ' || floor(extract(epoch FROM clock_timestamp()) * 1000)"
+
+// A connection to PostgreSQL as the user app, without a password and with the simple query protocol.
 type database struct {
 	address    string
 	connection net.Conn
 	messages   *bufio.Reader
-	// The first message of the login, which its proof covers.
-	greeting string
 }
 
 func (db *database) request(id string) (string, error) {
 	query := "SELECT string_agg(id, ' ') FROM writes"
 	if id != "" {
-		query = "CREATE TABLE IF NOT EXISTS writes (id text); INSERT INTO writes VALUES ('" + id + "') RETURNING " +
-			"floor(extract(epoch FROM pg_postmaster_start_time()) * 1000) || ' ' || floor(extract(epoch FROM clock_timestamp()) * 1000)"
+		query = "CREATE TABLE IF NOT EXISTS writes (id text); INSERT INTO writes VALUES ('" + id + "') RETURNING " + startAndTime
 	}
 	value, err := db.query(query)
 	if err != nil && db.connection != nil {
@@ -145,10 +145,6 @@ func (db *database) exchange(kind, body string) (value string, err error) {
 			return "", err
 		}
 		switch header[0] {
-		case 'R':
-			if err := db.authenticate(payload); err != nil {
-				return "", err
-			}
 		case 'D':
 			value = string(payload[6:])
 		case 'E':

@@ -14,6 +14,7 @@
 //	pod train DIR STEPS  counts steps, and resumes from the checkpoint in DIR
 //
 // Instead of KIND ADDR, write and list also take "shop URL DNS": a store of the web tier, whose name the server DNS resolves.
+// "blog URL [DNS]" is the WordPress of examples/blog, which gets ten writes a second. WORDPRESS_PASSWORD has the password of its admin.
 package main
 
 import (
@@ -61,7 +62,7 @@ func main() {
 	case "files":
 		serveFiles(os.Args[2])
 	case "write":
-		write(chosenStore(os.Args[2:]))
+		write(chosenStore(os.Args[2:]), chosenPause(os.Args[2]))
 	case "list":
 		list(chosenStore(os.Args[2:]))
 	case "shop":
@@ -78,10 +79,26 @@ func main() {
 }
 
 func chosenStore(arguments []string) store {
-	if arguments[0] == "shop" {
+	switch arguments[0] {
+	case "shop":
 		return openShop(clientOf(resolverAt(arguments[2])), arguments[1])
+	case "blog":
+		client := &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+		if len(arguments) > 2 {
+			client = clientOf(resolverAt(arguments[2]))
+		}
+		return openBlog(client, arguments[1])
 	}
 	return open(arguments[0], arguments[1])
+}
+
+// Returns the wait between two writes. A post takes a good part of its interval, so a ticker keeps the rate.
+func chosenPause(kind string) func() {
+	if kind == "blog" {
+		ticks := time.Tick(postEvery)
+		return func() { <-ticks }
+	}
+	return func() { time.Sleep(writeEvery) }
 }
 
 func pause() {
