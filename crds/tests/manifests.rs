@@ -54,12 +54,12 @@ fn the_committed_manifests_are_generated_from_the_types() {
     assert_eq!(
         names(&generated),
         names(&committed),
-        "run: {UPDATE}=1 cargo test -p hanse-crds --test manifests"
+        "run: {UPDATE}=1 cargo test -p hanse-crds manifests::"
     );
     for (name, yaml) in generated {
         assert!(
             yaml == committed[&name],
-            "{name} is stale; run: {UPDATE}=1 cargo test -p hanse-crds --test manifests"
+            "{name} is stale; run: {UPDATE}=1 cargo test -p hanse-crds manifests::"
         );
     }
 }

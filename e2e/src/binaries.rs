@@ -54,7 +54,11 @@ impl Binaries {
     pub async fn ready() -> Result<Self, BinariesError> {
         // Not by package: Cargo would choose other features for the dependencies shared with this program, and compile them again.
         let profile = format!("--profile={}", workspace::profile());
-        let arguments = ["--bin=hanse-operator", "--bin=kubectl-hanse", &profile];
+        let config = env::var("HANSE_CARGO_CONFIG").ok();
+        let mut arguments = vec!["--bin=hanse-operator", "--bin=kubectl-hanse", &profile];
+        if let Some(config) = &config {
+            arguments.extend(["--config", config]);
+        }
         Self::build(&workspace::root(), &arguments).await
     }
 

@@ -8,7 +8,6 @@
 )]
 
 mod full_disk;
-mod loopback;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -37,8 +36,8 @@ use serde_json::json;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
+use crate::loopback::free_address;
 use full_disk::FullDisk;
-use loopback::free_address;
 
 /// Longer than any of these steps takes on a loaded machine. Only a failing test waits so long.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -221,7 +221,7 @@ fn the_times_on_the_page_follow_from_the_constants() {
         block.trim(),
         computed.trim(),
         "docs/guarantees.md does not contain the times computed from the constants; \
-         `UPDATE_GUARANTEES=1 cargo test -p hanse-operator --test guarantees` writes it"
+         `UPDATE_GUARANTEES=1 cargo test -p hanse-operator guarantees::` writes it"
     );
 }
 

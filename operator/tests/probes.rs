@@ -5,8 +5,6 @@
     reason = "a test is allowed to stop at what it did not expect"
 )]
 
-mod loopback;
-
 use std::time::Duration;
 
 use hanse_core::{
@@ -27,7 +25,7 @@ use tokio::{
     time::{interval, timeout},
 };
 
-use loopback::free_address;
+use crate::loopback::free_address;
 
 /// Longer than the step takes on a loaded machine. Only a failing test waits so long.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -13,7 +13,7 @@ mod commit;
 mod etcd;
 mod federation;
 mod light;
-#[path = "../../tests/loopback/mod.rs"]
+#[path = "../../tests/loopback.rs"]
 mod loopback;
 mod members;
 mod relay;

@@ -24,7 +24,14 @@ fn simulate(arguments: &[&str]) -> (bool, String) {
 
 #[test]
 fn no_promise_is_broken_whatever_fails() {
-    let (passed, said) = simulate(&["--seeds", "0..16"]);
+    let (passed, said) = simulate(&["--seeds", "0..2"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run seeds` runs it"]
+fn no_promise_is_broken_in_fourteen_more_seeds() {
+    let (passed, said) = simulate(&["--seeds", "2..16"]);
     assert!(passed, "{said}");
 }
 
@@ -37,6 +44,7 @@ fn no_promise_is_broken_in_hundreds_of_seeds() {
 }
 
 #[test]
+#[ignore = "`.ci/run seeds` runs it"]
 fn a_seed_repeats_itself() {
     // Each takes longer while the others run.
     let seeds = ["7..9", "7..9", "8..10"];
@@ -158,6 +166,7 @@ fn a_fault_in_the_code_is_found_within_a_thousand_seeds() {
 }
 
 #[test]
+#[ignore = "`.ci/run seeds` runs it"]
 fn data_has_one_primary_in_each_epoch_and_loses_only_reported_writes() {
     let (passed, said) = simulate(&["--data", "--seeds", "0..2"]);
     assert!(passed && said.contains(" promotions; "), "{said}");
@@ -171,6 +180,7 @@ fn data_is_kept_in_five_hundred_seeds() {
 }
 
 #[test]
+#[ignore = "`.ci/run seeds` runs it"]
 fn each_acknowledged_commit_is_in_every_later_primary() {
     let (passed, said) = simulate(&["--quorum", "--seeds", "0..2"]);
     assert!(passed && said.contains(" promotions; "), "{said}");
@@ -187,6 +197,7 @@ fn commits_are_kept_in_fifty_seeds_and_only_with_the_seal() {
 }
 
 #[test]
+#[ignore = "`.ci/run seeds` runs it"]
 fn a_hostile_owner_reads_and_deletes_nothing_and_is_expelled() {
     let (passed, said) = simulate(&["--hostile", "--seeds", "0..10"]);
     assert!(passed, "{said}");
@@ -208,6 +219,7 @@ fn without_a_guard_a_hostile_owner_succeeds_within_five_hundred_seeds() {
 }
 
 #[test]
+#[ignore = "`.ci/run seeds` runs it"]
 fn a_lying_leader_switches_no_host_to_another_revision() {
     let (passed, said) = simulate(&["--rollout", "--seeds", "0..4"]);
     assert!(passed && said.contains(" lies; "), "{said}");
@@ -229,12 +241,14 @@ fn without_a_guard_a_leader_switches_a_revision_within_twenty_seeds() {
 }
 
 #[test]
+#[ignore = "`.ci/run seeds` runs it"]
 fn a_leader_with_a_wrong_clock_lets_no_attestation_expire() {
     let (passed, said) = simulate(&["--clock", "--seeds", "0..2"]);
     assert!(passed, "{said}");
 }
 
 #[test]
+#[ignore = "`.ci/run seeds` runs it"]
 fn a_slow_or_dead_member_costs_no_other_member_its_lease() {
     let (passed, said) = simulate(&["--gray", "--seeds", "0..8"]);
     assert!(passed, "{said}");

@@ -1,0 +1,7 @@
+//! All integration tests of the crate in one program, which is compiled and linked once.
+
+mod conventions;
+mod examples;
+mod manifests;
+mod reference;
+mod wire;
