@@ -5,6 +5,7 @@
 use std::{collections::BTreeSet, env, fs, time::Duration};
 
 use anyhow::{Result, ensure};
+use hanse_core::level::Level;
 use hanse_e2e::{
     Fleet, Links, MemberPlan, Release, SOON, Workload, await_condition, workspace, yaml,
 };
@@ -33,17 +34,135 @@ const LEASE: &str = "--lease=30s";
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "`.ci/run upgrades` runs it"]
 async fn members_of_0c3f3fe_are_upgraded_one_at_a_time_and_data_stays() -> Result<()> {
-    let mut fleet = federation_of("0c3f3fe", &[LEASE]).await?;
+    let fleet = federation_with_data("0c3f3fe").await?;
+    if env::var_os("RECORD_FIXTURES").is_some() {
+        return record(fleet, "0c3f3fe").await;
+    }
+    upgrade_with_data(fleet, &["files", "login"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run upgrades` runs it"]
+async fn members_of_500bd83_are_upgraded_one_at_a_time_with_a_source_and_a_database() -> Result<()>
+{
+    let mut fleet = federation_with_data("500bd83").await?;
+    let brief = json!({"spec": {"rollout": {"soak": "1s"}}});
+    fleet.patch_workload(HOME, &WEB, &brief).await?;
+    run_a_source(&mut fleet).await?;
+    run_a_database_with_a_quorum(&fleet).await?;
+    meter_the_guests(&fleet).await?;
+    if env::var_os("RECORD_FIXTURES").is_some() {
+        return record(fleet, "500bd83").await;
+    }
+    upgrade_with_data(fleet, &["files", "login", "wiki", "orders"]).await
+}
+
+async fn federation_with_data(commit: &str) -> Result<Fleet> {
+    let fleet = federation_of(commit, &[LEASE]).await?;
     let secret = format!(
         "{{apiVersion: v1, kind: Secret, metadata: {{name: login}}, data: {{password: {MARK_64}}}}}"
     );
     let login = yaml::workload("login", "shop", "{mode: Duplicated}", &[&secret]);
     fleet.apply_yaml(HOME, &login).await?;
     fleet.await_ready(HOME, "login", "shop").await?;
-    run_with_data(&fleet).await?;
-    if env::var_os("RECORD_FIXTURES").is_some() {
-        return record(fleet, "0c3f3fe").await;
-    }
+    run_with_data(&fleet, commit).await?;
+    Ok(fleet)
+}
+
+async fn kubectl(fleet: &Fleet, member: &str, line: &str) -> Result<String> {
+    let arguments: Vec<_> = line.split(' ').collect();
+    fleet.kubectl(member, &arguments).await
+}
+
+async fn run_a_source(fleet: &mut Fleet) -> Result<()> {
+    kubectl(fleet, HOME, "label namespace shop hanse.dev/source=allowed").await?;
+    kubectl(
+        fleet,
+        HOME,
+        "-n shop create secret generic mail --from-literal=key=outside",
+    )
+    .await?;
+    let chart = workspace::root().join("e2e/tests/federate/wiki");
+    let install = [
+        "install",
+        "wiki",
+        &chart.to_string_lossy(),
+        "--namespace=shop",
+        "--set=volume=false",
+    ];
+    fleet.cluster(HOME)?.helm(&install).await?;
+    let federate = ["federate", "wiki", "-n", "shop", "--helm-release=wiki"];
+    let workload = fleet.hanse(HOME, &federate).await?;
+    fleet.apply_yaml(HOME, &workload).await?;
+    kubectl(
+        fleet,
+        HOME,
+        r#"-n shop patch fwl/wiki --type=merge -p {"spec":{"failover":{"surge":"Never"}}}"#,
+    )
+    .await?;
+    fleet.await_ready(HOME, "wiki", "shop").await
+}
+
+/// No operator of `CloudNativePG` runs, so the story writes the status of the `Cluster`. The workload `files` gets `data.keep`.
+async fn run_a_database_with_a_quorum(fleet: &Fleet) -> Result<()> {
+    let definition = yaml::foreign_definition("postgresql.cnpg.io", "Cluster");
+    fleet.apply_yaml(HOME, &definition).await?;
+    let release = Release::of_commit("500bd83").await?;
+    let example = fs::read_to_string(release.sources.join("examples/data-postgresql.yaml"))?;
+    fleet
+        .apply_yaml(HOME, &example.replace("maxLoss: 30s", "commit: Quorum"))
+        .await?;
+    fleet
+        .await_value(HOME, "cluster/orders", "shop", "{.kind}", "Cluster")
+        .await?;
+    let healthy = json!({"status": {"phase": "Cluster in healthy state"}}).to_string();
+    let patch = [
+        "patch",
+        "cluster/orders",
+        "--namespace=shop",
+        "--subresource=status",
+        "--type=merge",
+        "-p",
+        &healthy,
+    ];
+    fleet.kubectl(HOME, &patch).await?;
+    kubectl(
+        fleet,
+        HOME,
+        r#"-n shop patch fwl/files --type=merge -p {"spec":{"data":{"keep":{"last":2}}}}"#,
+    )
+    .await?;
+    fleet.await_ready(HOME, "orders", "shop").await
+}
+
+/// A host reports its totals when a guest arrives, so a new guest comes until the totals are above zero.
+async fn meter_the_guests(fleet: &Fleet) -> Result<()> {
+    fleet
+        .patch_member(HOST, &json!({"spec": {"prices": {"cpu": 36_000_000}}}))
+        .await?;
+    let map = "{apiVersion: v1, kind: ConfigMap, metadata: {name: notes}}";
+    let mut guests = 0;
+    let reported = await_condition("the ledger has the usage of guests", SOON, async || {
+        guests += 1;
+        let namespace = format!("team-{guests}");
+        fleet.create_namespaces(HOME, &[&namespace]).await?;
+        let guest = yaml::workload(
+            "notes",
+            &namespace,
+            "{require: {matchLabels: {own: daugava}}}",
+            &[map],
+        );
+        fleet.apply_yaml(HOME, &guest).await?;
+        fleet.await_ready(HOME, "notes", &namespace).await?;
+        let usage = fleet.hanse(HOME, &["usage"]).await?;
+        ensure!(usage.contains(HOST), "{usage}");
+        Ok(())
+    });
+    Ok(reported.await?)
+}
+
+/// Upgrades the members one at a time. No pod of an application restarts, and the `workloads` are ready at the newest level.
+async fn upgrade_with_data(mut fleet: Fleet, workloads: &[&str]) -> Result<()> {
     let no_surge = json!({"spec": {"failover": {"surge": "Never"}}});
     fleet.patch_workload(HOME, &WEB, &no_surge).await?;
     fleet.await_ready(HOME, "web", "shop").await?;
@@ -67,21 +186,28 @@ async fn members_of_0c3f3fe_are_upgraded_one_at_a_time_and_data_stays() -> Resul
         fleet.await_ready(HOME, "files", "shop").await?;
         assert_eq!(applications(&fleet).await?, before, "after {member}");
     }
+    let newest = Level::NEWEST.to_string();
     fleet
-        .await_value(HOME, "federation/hanse", "default", "{.status.level}", "4")
+        .await_value(
+            HOME,
+            "federation/hanse",
+            "default",
+            "{.status.level}",
+            &newest,
+        )
         .await?;
     an_edit_reaches_every_host(&fleet, "raised").await?;
-    for workload in ["files", "login"] {
+    for workload in workloads {
         fleet.await_ready(HOME, workload, "shop").await?;
     }
     let primary = fleet.value(HOME, "fwl/files", "shop", "{.status.data.primary}");
     assert_eq!(primary.await?, HOME);
-    assert_eq!(applications(&fleet).await?, before, "at level 4");
+    assert_eq!(applications(&fleet).await?, before, "at level {newest}");
     fleet.end().await
 }
 
 /// Runs the release's example of `spec.data` in the home. Simulated nodes run no gateway, so it has no follower.
-async fn run_with_data(fleet: &Fleet) -> Result<()> {
+async fn run_with_data(fleet: &Fleet, commit: &str) -> Result<()> {
     for name in ["first", "second"] {
         let volume = format!(
             "{{apiVersion: v1, kind: PersistentVolume, metadata: {{name: {name}}}, spec: {{accessModes: [ReadWriteOnce], \
@@ -89,7 +215,7 @@ async fn run_with_data(fleet: &Fleet) -> Result<()> {
         );
         fleet.apply_yaml(HOME, &format!("---\n{volume}")).await?;
     }
-    let release = Release::of_commit("0c3f3fe").await?;
+    let release = Release::of_commit(commit).await?;
     let example = fs::read_to_string(release.sources.join("examples/data-volumes.yaml"))?;
     let at_home = format!("mode: Single, require: {{matchLabels: {{hanse.dev/member: {HOME}}}}}");
     fleet
@@ -130,9 +256,7 @@ async fn members_of_85c7827_are_upgraded_one_at_a_time_and_no_pod_restarts() -> 
             "create clusterrole secrets --verb=* --resource=secrets",
             "create clusterrolebinding secrets --clusterrole=secrets --serviceaccount=hanse-system:hanse",
         ] {
-            fleet
-                .kubectl(member, &line.split(' ').collect::<Vec<_>>())
-                .await?;
+            kubectl(&fleet, member, line).await?;
         }
     }
     let secret = format!(
@@ -231,7 +355,7 @@ async fn the_chart_of_each_release_is_upgraded_with_its_values_and_takes_its_exa
     let mut fleet = Fleet::start("upgrade-chart", [MemberPlan::new(HOME)], Links::Direct).await?;
     let cluster = fleet.cluster(HOME)?;
     let today = Release::current().await?.chart();
-    for commit in ["e9f10fb", "85c7827", "0c3f3fe"] {
+    for commit in ["e9f10fb", "85c7827", "0c3f3fe", "500bd83"] {
         let release = Release::of_commit(commit).await?;
         let values = format!("--values={}/values.yaml", release.chart());
         let member = "--set=member.name=lubeck,member.owner=amber,federation.found=true";
@@ -310,11 +434,15 @@ async fn federation_of(commit: &str, flags: &[&str]) -> Result<Fleet> {
     let plans = MEMBERS.map(|name| {
         let owner = if name == HOST { "daugava" } else { WEB.owner };
         let operator_flags = flags.iter().map(ToString::to_string).collect();
+        let mut plan = MemberPlan::new(name).owner(owner).label("own", owner);
+        if commit == "500bd83" {
+            plan = plan.extra_kinds(&["clusters.postgresql.cnpg.io"]);
+        }
         MemberPlan {
             operator_flags,
             // On one node, a ReplicaSet that shrinks after a surge deletes its newest pods.
             nodes: 1,
-            ..MemberPlan::new(name).owner(owner).label("own", owner)
+            ..plan
         }
     });
     let mut fleet = Fleet::start(&format!("upgrade-{commit}"), plans, Links::Direct).await?;

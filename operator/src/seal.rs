@@ -263,12 +263,21 @@ mod tests {
 
     #[test]
     fn a_workload_that_a_release_sealed_opens_with_the_key_in_its_data_directory() {
+        open_login(
+            include_bytes!("../../e2e/releases/0c3f3fe/data.tar.gz"),
+            include_str!("../../e2e/releases/0c3f3fe/state.json"),
+        );
+        open_login(
+            include_bytes!("../../e2e/releases/500bd83/data.tar.gz"),
+            include_str!("../../e2e/releases/500bd83/state.json"),
+        );
+    }
+
+    fn open_login(archive: &[u8], state: &str) {
         let directory = tempfile::tempdir().unwrap();
-        let archive = include_bytes!("../../e2e/releases/0c3f3fe/data.tar.gz");
-        let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(&archive[..]));
+        let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(archive));
         archive.unpack(directory.path()).unwrap();
         let own = crate::identity::open_key(directory.path(), || [0; 32]).unwrap();
-        let state = include_str!("../../e2e/releases/0c3f3fe/state.json");
         let state: hanse_core::state::State = serde_json::from_str(state).unwrap();
         let login: WorkloadKey = "amber/shop/login".parse().unwrap();
         let sealed = state

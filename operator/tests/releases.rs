@@ -38,6 +38,7 @@ mod paths {
     include!("../../e2e/releases/e9f10fb/paths.rs");
     include!("../../e2e/releases/85c7827/paths.rs");
     include!("../../e2e/releases/0c3f3fe/paths.rs");
+    include!("../../e2e/releases/500bd83/paths.rs");
 }
 
 #[test]
@@ -58,11 +59,11 @@ fn the_manual_replaces_each_released_item_that_is_gone() {
     assert_eq!((replaced.is_empty(), missing), (false, vec![]));
 }
 
-/// The releases of formats 2 and 3.
-const RELEASES: [&str; 2] = ["85c7827", "0c3f3fe"];
+/// The releases of formats 2 to 4.
+const RELEASES: [&str; 3] = ["85c7827", "0c3f3fe", "500bd83"];
 
 #[tokio::test]
-async fn the_logs_and_the_snapshots_of_formats_2_and_3_hold_the_state_that_the_release_read() {
+async fn the_logs_and_the_snapshots_of_formats_2_to_4_hold_the_state_that_the_release_read() {
     for commit in RELEASES {
         let state = open(commit).await;
         assert_eq!(json!(state), released_state(commit), "{commit}");
@@ -71,7 +72,7 @@ async fn the_logs_and_the_snapshots_of_formats_2_and_3_hold_the_state_that_the_r
 }
 
 #[test]
-fn backups_of_formats_2_and_3_are_verified_and_hold_the_state_that_the_release_read() {
+fn backups_of_formats_2_to_4_are_verified_and_hold_the_state_that_the_release_read() {
     for commit in RELEASES {
         let backup = Backup::read(&fixture(commit, "backup"), Level::NEWEST).unwrap();
         assert_eq!(json!(backup.state), released_state(commit), "{commit}");

@@ -418,3 +418,9 @@ fn a_placement_on_a_revoked_and_fenced_host_is_taken_away_without_its_word() {
     let index = ledger.assign(rows);
     assert_eq!(ledger.hosts(), format!("one runs 1 since {index}"));
 }
+
+/// A rule of the ledger searches the reasons in old entries for this phrase. With other words, a replayed log would give another state.
+#[test]
+fn the_phrase_for_a_queued_job_is_the_released_phrase() {
+    assert_eq!(crate::report::QUEUED, "waits for its admission by Kueue");
+}
