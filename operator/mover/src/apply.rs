@@ -35,7 +35,8 @@ pub(crate) struct Memory {
     baseline: Option<Baseline>,
 }
 
-/// Validates and restores a copy, and returns the files that it lacks. After a failed restore, the volumes return to the last good copy.
+/// Validates and restores a copy, and returns the files that it lacks. An incomplete copy stays in the store. After a failed restore,
+/// the volumes return to the last good copy.
 pub(crate) fn apply(
     store: &mut Store,
     volumes: &Path,
@@ -66,13 +67,20 @@ pub(crate) fn apply(
         .trees
         .validate(&repository, copy.snapshot, volumes, is_irreversible)?;
     for volume in volume::list(volumes)? {
-        if outline.volumes.get(&volume.name) == Some(&0) && !volume.is_empty()? {
+        if outline.volumes.get(&volume.name) == Some(&0)
+            && !delivery.gaps.is_busy
+            && !volume.is_empty()?
+        {
             bail!(
                 "claim '{}' is empty in the primary, so this follower keeps its files; \
                  start them with `kubectl hanse promote`, or put any file into that claim",
                 volume.name.display()
             );
         }
+    }
+    if !delivery.gaps.may_replace(volumes) {
+        store.update(|state| state.incomplete = Some(copy))?;
+        return Ok(delivery.gaps);
     }
     let arriving = Arriving {
         identity: Identity {
@@ -96,7 +104,7 @@ pub(crate) fn apply(
         state.good = state
             .good
             .filter(|_| base.is_some() || state.pending.is_some());
-        state.pending = Some(copy);
+        (state.pending, state.incomplete) = (Some(copy), None);
         state.arriving = Some(arriving.clone());
     })?;
     volume::mark_all(volumes, &arriving.identity.with(Content::Partial))?;
@@ -148,8 +156,6 @@ pub(crate) fn refill(store: &mut Store, volumes: &Path) -> Result<()> {
         return Ok(());
     };
     overwrite::check(volumes, offer_of(&identity))?;
-    // The store lacks the versions that the volumes kept in place of busy files.
-    store.update(|state| state.whole_as_of = None)?;
     let restored = restore_fully(store, volumes, good.snapshot, &identity, &state.gaps);
     let identity = restored
         .inspect_err(|_| _ = store.update(|state| state.good = None))
@@ -207,7 +213,6 @@ fn conclude(
         store.update(|state| {
             state.older.extend(state.outgoing(arriving.files));
             state.files = arriving.files;
-            state.whole_as_of = state.as_of();
             state.good = Some(copy);
             state.identity = Some(identity);
             state.gaps = arriving.gaps;

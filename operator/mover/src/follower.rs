@@ -125,7 +125,8 @@ impl Follower {
     }
 
     /// Validates a copy and makes the volumes equal to it. After a failure, the volumes return to the last good
-    /// copy. A copy that lacks single files is restored, and the error names the first.
+    /// copy. The error names the first file that the copy lacks. Such a copy is restored only if that file is unreadable, and
+    /// the volumes have no older version of it.
     pub fn restore(&mut self, copy: Received) -> Result<()> {
         let delivery = self.delivered.take_if(|delivery| delivery.copy == copy);
         // The position of a copy that another value transferred is not known, so that copy continues no later copy.
@@ -177,7 +178,7 @@ impl Follower {
     pub fn as_of(&self) -> Option<SystemTime> {
         let state = self.store.state();
         apply::held(&state, &self.paths.volumes)?;
-        state.as_of()
+        Some(state.whole()?.as_of)
     }
 
     /// Finishes a restore that an earlier process began.

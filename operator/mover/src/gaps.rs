@@ -1,10 +1,10 @@
-//! The files that a copy lacks. A follower keeps its own version of each, and names the first.
+//! The files that a copy lacks. A follower names the first, and never fills a gap with a file of an earlier copy.
 
 use std::{collections::BTreeSet, fmt, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-/// The paths in one copy. With more, the follower deletes nothing.
+/// The paths in one copy. A follower does not restore a copy with more gaps.
 const MAX_PATHS: usize = 1_000;
 /// The end of a path that a message has room for.
 const SHOWN_CHARS: usize = 120;
@@ -32,6 +32,13 @@ impl Gaps {
         self.is_open_ended || self.paths.contains(&*path.to_string_lossy())
     }
 
+    /// Whether a follower may restore the copy. A database does not open without its busy log, or beside an older version of one file.
+    /// So the copy may lack only entries that no copy could read.
+    pub(crate) fn may_replace(&self, volumes: &Path) -> bool {
+        let exists = |path: &String| volumes.join(path).symlink_metadata().is_ok();
+        !self.is_busy && !self.is_open_ended && !self.paths.iter().any(exists)
+    }
+
     /// Notes an entry that cannot be read or written.
     pub(crate) fn add(&mut self, path: &Path, cause: impl fmt::Display) {
         let text = path.to_string_lossy();
@@ -49,11 +56,10 @@ impl Gaps {
 
     pub(crate) fn add_changing(&mut self, path: &Path) {
         self.is_busy = true;
-        let cause = "it changed during each read; a database needs `data.consistency: Paused`";
-        self.add(path, cause);
+        self.add(path, "it changed during each read");
     }
 
-    /// The former path of the file is not known, so the follower keeps every entry.
+    /// The former path of the file is not known, so any entry may be missing.
     pub(crate) fn add_moving(&mut self, path: &Path) {
         (self.is_busy, self.is_open_ended) = (true, true);
         self.add(path, "files moved during each scan");
@@ -70,5 +76,4 @@ impl fmt::Display for Gaps {
     }
 }
 
-/// A restore that returns this error has applied all other files.
 impl std::error::Error for Gaps {}

@@ -56,7 +56,7 @@ pub(crate) struct Request {
     /// Whether this is the last copy of a handover, which must have no gap.
     #[serde(default)]
     pub is_last: bool,
-    /// Whether the follower keeps its own version of a file that the copy lacks. A release without markers would delete it.
+    /// Whether the follower reads the gaps of a copy. A release without markers would delete the files that the copy lacks.
     #[serde(default)]
     pub keeps_gaps: bool,
 }

@@ -75,14 +75,20 @@ pub(crate) fn follow(
             status.lock().handover = handover;
         }
         follower.tidy(&outcome);
-        let is_applied = outcome.as_ref().err().is_none_or(anyhow::Error::is::<Gaps>);
-        let wait = if is_applied {
-            retry = FIRST_RETRY;
-            interval.saturating_sub(start.elapsed())
+        let rest = interval.saturating_sub(start.elapsed());
+        let wait = match outcome
+            .as_ref()
+            .map_err(anyhow::Error::downcast_ref::<Gaps>)
+        {
+            // A busy file may soon be at rest. Each attempt reads it whole, so the waits grow up to the interval.
+            Err(Some(gaps)) if gaps.is_busy => retry.max(start.elapsed()).min(rest),
+            Err(None) => retry.min(MAX_RETRY).min(interval),
+            Ok(()) | Err(Some(_)) => rest,
+        };
+        retry = if outcome.is_ok() {
+            FIRST_RETRY
         } else {
-            let wait = retry.min(interval);
-            retry = (retry * 2).min(MAX_RETRY);
-            wait
+            retry.saturating_mul(2)
         };
         await_turn(&follower, wait, requests, status);
         thread::sleep(MIN_SPACING.saturating_sub(start.elapsed()));

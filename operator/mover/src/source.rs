@@ -66,7 +66,7 @@ impl Source {
             state.dataset = Some(identity.position.dataset);
             state.identity = Some(identity.clone());
             (state.good, state.pending, state.arriving) = (None, None, None);
-            state.ahead = true;
+            (state.ahead, state.incomplete) = (true, None);
             state.adopted = adopt.or(state.adopted);
         })?;
         Ok(Self {

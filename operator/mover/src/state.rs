@@ -61,8 +61,8 @@ pub(crate) struct State {
     pub identity: Option<Identity>,
     /// The gaps of `good`.
     pub gaps: Gaps,
-    /// The time of the last copy before `good` that lacked no busy file.
-    pub whole_as_of: Option<SystemTime>,
+    /// A later copy that was not restored because it lacks a file. The next copy does not send its chunks again.
+    pub incomplete: Option<Received>,
     /// The details of `pending`.
     pub arriving: Option<Arriving>,
     /// The last orders of the owner that were used. Each holds once.
@@ -78,9 +78,9 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// The last good copy, when a copy with `next_files` files replaces it. A copy that lacks a busy file is of no moment, and is not kept.
+    /// The last good copy, when a copy with `next_files` files replaces it.
     pub(crate) fn outgoing(&self, next_files: u64) -> Option<Older> {
-        let good = self.good.filter(|_| !self.gaps.is_busy)?;
+        let good = self.whole()?;
         let reason = if next_files * 2 < self.files {
             Reason::BeforeRemoval
         } else {
@@ -97,14 +97,9 @@ impl State {
         })
     }
 
-    /// The moment before which the last good copy has all writes.
-    pub(crate) fn as_of(&self) -> Option<SystemTime> {
-        let good = self.good?;
-        if self.gaps.is_busy {
-            self.whole_as_of
-        } else {
-            Some(good.as_of)
-        }
+    /// The last good copy, unless an earlier release has mixed it with the busy files of the copy before it.
+    pub(crate) fn whole(&self) -> Option<Received> {
+        self.good.filter(|_| !self.gaps.is_busy)
     }
 }
 

@@ -59,7 +59,7 @@ pub(crate) fn transfer(
     // A primary without markers may have missed writes through `mmap`, so the first copy after its upgrade reads every file.
     let held = state.arriving.map(|copy| copy.identity).or(state.identity);
     let is_upgraded = offered.is_some() && held.is_some_and(|held| held.position.number() == 0);
-    let parent = state.pending.or(state.good);
+    let parent = state.incomplete.or(state.pending).or(state.good);
     let parent = parent.filter(|_| !state.repaired && !is_upgraded && discard.is_none());
     let request = Request {
         key: store.repository()?.key(),

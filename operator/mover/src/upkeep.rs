@@ -55,14 +55,19 @@ pub(crate) fn after_failure(store: &mut Store, cause: Option<Cause>) -> Result<(
     Ok(())
 }
 
-/// Removes the rest of the failed transfer, and one older copy. The first prune leaves room to write the state.
+/// Removes the rest of the failed transfer, and the incomplete copy or one older copy. The first prune leaves room to write the state.
 fn make_room(store: &mut Store) -> Result<()> {
     forget(store)?;
     prune(store, 0)?;
-    if store.state().older.is_empty() {
+    let state = store.state();
+    if state.older.is_empty() && state.incomplete.is_none() {
         return Ok(());
     }
-    store.update(|state| older::give_way(&mut state.older))?;
+    store.update(|state| {
+        if state.incomplete.take().is_none() {
+            older::give_way(&mut state.older);
+        }
+    })?;
     forget(store)?;
     prune(store, 0).and_then(|()| prune(store, MAX_REPACK_PERCENT))
 }
@@ -84,7 +89,7 @@ pub(crate) fn drop_damaged_copies(store: &mut Store, volumes: &Path) -> Result<(
 
 /// Removes the damaged files and their blobs from the index, so that the next copy brings those blobs again.
 pub(crate) fn remove_damaged_files(store: &mut Store) -> Result<()> {
-    store.update(|state| state.repaired = true)?;
+    store.update(|state| (state.repaired, state.incomplete) = (true, None))?;
     let (files, repository) = (&store.files, store.repository()?);
     for (id, _) in files.list(FileType::Pack)? {
         if !files
@@ -109,11 +114,13 @@ fn rebuild_index(store: &Store) -> Result<()> {
         .map_err(of_rustic)
 }
 
-/// Removes every snapshot but the last good copy, the pending copy and the older copies.
+/// Removes every snapshot but the last good copy, the pending copy, the last incomplete copy and the older copies.
 fn forget(store: &Store) -> Result<()> {
     let state = store.state();
     for (id, _) in store.files.list(FileType::Snapshot)? {
-        let mut current = [state.good, state.pending].into_iter().flatten();
+        let mut current = [state.good, state.pending, state.incomplete]
+            .into_iter()
+            .flatten();
         if current.all(|copy| copy.snapshot != id)
             && state.older.iter().all(|copy| copy.snapshot != id)
         {

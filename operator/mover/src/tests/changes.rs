@@ -10,8 +10,12 @@ use std::{
 
 use fastrand::Rng;
 
-use super::Site;
-use crate::gaps::Gaps;
+use super::{Site, pair};
+use crate::{
+    apply::{Memory, apply},
+    gaps::Gaps,
+    transfer::transfer,
+};
 
 const FILES: usize = 8;
 const FOLDERS: [&str; 3] = ["a", "m", "z"];
@@ -124,7 +128,7 @@ fn every_file_of_a_copy_is_a_version_that_existed() {
         thread::scope(|scope| {
             let copying = scope.spawn(|| {
                 for _ in 0..COPIES {
-                    let before = follower.as_of();
+                    let (before, files) = (follower.as_of(), replica.listing());
                     let gaps = follower
                         .copy_once()
                         .err()
@@ -135,6 +139,7 @@ fn every_file_of_a_copy_is_a_version_that_existed() {
                         "seed {seed}: {gaps:?}"
                     );
                     check(&replica, seed);
+                    assert!(gaps.is_none() || replica.listing() == files, "seed {seed}");
                     complete += usize::from(gaps.is_none());
                 }
             });
@@ -174,4 +179,50 @@ fn a_checkpoint_that_rotates_during_a_copy_is_replaced_by_its_successor() {
         };
         assert!(is_whole(step - 1) || is_whole(step), "step {step}");
     }
+}
+
+#[test]
+fn a_copy_that_lacks_the_log_never_joins_the_log_of_an_earlier_copy() {
+    let (mut busy, mut moving, mut unreadable) = <(Gaps, Gaps, Gaps)>::default();
+    busy.add_changing("data/log".as_ref());
+    moving.add_moving("data/renamed".as_ref());
+    unreadable.add("data/log".as_ref(), "permission denied");
+    for gaps in [busy, moving, unreadable] {
+        let (primary, source, replica) = pair();
+        primary.write("log", "first");
+        replica.follow(&source).copy_once().unwrap();
+        let whole = (replica.listing(), replica.follow(&source).as_of());
+
+        primary.write("file", "second");
+        fs::remove_file(primary.path("log")).unwrap();
+        let mut store = replica.store();
+        let mut delivery = transfer(&store, &source, &replica.paths, false).unwrap();
+        delivery.gaps = gaps.clone();
+        let lacking = apply(
+            &mut store,
+            &replica.paths.volumes,
+            delivery,
+            &mut Memory::default(),
+        );
+        assert_eq!(lacking.unwrap(), gaps);
+        assert_eq!((replica.listing(), replica.follow(&source).as_of()), whole);
+
+        primary.write("log", "second");
+        replica.follow(&source).copy_once().unwrap();
+        assert_eq!(replica.listing(), primary.listing());
+    }
+}
+
+#[test]
+fn volumes_that_an_earlier_release_has_mixed_are_no_copy() {
+    let (_primary, source, replica) = pair();
+    let path = replica.paths.store.join("state.json");
+    let mut state: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    state["gaps"]["is_busy"] = true.into();
+    state["whole_as_of"] = state["good"]["as_of"].clone();
+    fs::write(path, state.to_string()).unwrap();
+    let mut follower = replica.follow(&source);
+    assert_eq!(follower.as_of(), None);
+    follower.copy_once().unwrap();
+    assert!(follower.as_of().is_some());
 }
