@@ -1413,6 +1413,33 @@ spec:
                     maximum: 9007199254740991
                     minimum: 0
                     type: integer
+                  older:
+                    description: The older copies that the primary has kept from its time as a follower, the oldest first; at most 101.
+                    items:
+                      description: An older copy, to which `kubectl hanse rewind` can return.
+                      properties:
+                        asOf:
+                          description: The time at which the copy began, or at which its files were replaced.
+                          format: date-time
+                          type: string
+                        files:
+                          description: The number of its files.
+                          format: int64
+                          maximum: 9007199254740991
+                          minimum: 0
+                          type: integer
+                        reason:
+                          description: '`Schedule`: `data.keep` asks for it. `BeforeRemoval`: the next copy had less than half of its files. `Replaced`: a rejoin or a rewind has replaced its files.'
+                          maxLength: 32
+                          type: string
+                      required:
+                      - asOf
+                      - files
+                      - reason
+                      type: object
+                    maxItems: 101
+                    type: array
+                    x-kubernetes-list-type: atomic
                   primary:
                     description: The member that takes writes or, during a move, took them last.
                     maxLength: 63

@@ -131,6 +131,11 @@ pub struct DataStatus {
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["member".into()]))]
     pub copies: Vec<CopyStatus>,
+    /// The older copies that the primary has kept from its time as a follower, the oldest first; at most 101.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 101))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub older: Vec<OlderCopy>,
 }
 
 /// The copy in one member.

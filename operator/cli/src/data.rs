@@ -79,7 +79,7 @@ pub(crate) struct Resync {
 
 /// Return the volumes of a workload to an older copy.
 ///
-/// The primary stops and keeps its files. The follower with that copy restores it and starts. `kubectl hanse copies` lists the copies.
+/// The primary stops and keeps its files. The member with that copy, which may be the primary, restores it and starts. `kubectl hanse copies` lists the copies.
 #[derive(Debug, Args)]
 pub(crate) struct Rewind {
     #[command(flatten)]

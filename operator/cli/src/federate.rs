@@ -101,13 +101,17 @@ pub(crate) async fn run(
             [claim] if has_snapshots(&client, claim).await => "Snapshot",
             _ => "Live",
         };
-        spec["data"] =
-            json!({"driver": "Volumes", "rejoin": "Automatic", "consistency": consistency});
+        spec["data"] = data_rules(consistency);
         streams.explain("It has volumes, so this cluster needs the chart value `rbac.sources: true`, and each host needs a gateway.\n")?;
     }
     streams.explain(&format!("The namespace needs this label: kubectl label namespace {namespace} hanse.dev/source=allowed\n"))?;
     let metadata = json!({"name": federate.name, "namespace": namespace});
     streams.answer_object(&json!({"apiVersion": "hanse.dev/v1alpha1", "kind": "FederatedWorkload", "metadata": metadata, "spec": spec}))
+}
+
+/// The `spec.data` of a generated workload. Its older copies help if the newest copy does not open, and give way in a full store.
+pub(crate) fn data_rules(consistency: &str) -> Value {
+    json!({"driver": "Volumes", "consistency": consistency, "rejoin": "Automatic", "keep": {"last": 5, "hourly": 3}})
 }
 
 fn title(object: &Value) -> String {

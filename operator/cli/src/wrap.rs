@@ -295,8 +295,7 @@ fn tiered(
                     "the objects with volumes must fit one workload in one namespace".to_owned(),
                 );
             };
-            workload["spec"]["data"] =
-                json!({"driver": "Volumes", "consistency": "Paused", "rejoin": "Automatic"});
+            workload["spec"]["data"] = crate::federate::data_rules("Paused");
             bundle::check_completed(workload)?;
         }
     }

@@ -165,12 +165,7 @@ impl Follower {
 
     /// The older copies, the oldest first.
     pub(crate) fn older(&self) -> Vec<Listed> {
-        self.store
-            .state()
-            .older
-            .iter()
-            .map(|copy| copy.listed)
-            .collect()
+        self.store.state().listed()
     }
 
     /// The moment before which the volumes have all writes, if they hold a copy.

@@ -13,6 +13,8 @@ use crate::{
     upkeep, validation, volume,
 };
 
+const NOT_REWOUND: &str = "the volumes are not rewound; start them as they are with `kubectl hanse promote WORKLOAD MEMBER`";
+
 /// The owner's order to start with an older copy.
 #[derive(Clone, Copy)]
 pub(crate) struct Rewind {
@@ -100,7 +102,8 @@ fn have_served(volumes: &Path) -> Result<bool> {
     Ok(markers.any(|marker| marker.content == Content::Ahead))
 }
 
-/// Makes the volumes equal to an older copy, unless this order was carried out. The volumes keep their position.
+/// Makes the volumes equal to an older copy, unless this order was carried out. The volumes keep their position, and the
+/// store keeps their files.
 pub(crate) fn rewind(paths: &Paths, order: Rewind) -> Result<()> {
     let mut store = Store::open(&paths.store)?;
     let state = store.state();
@@ -112,11 +115,14 @@ pub(crate) fn rewind(paths: &Paths, order: Rewind) -> Result<()> {
     }
     let mut copies = state.older.iter();
     let copy = copies.find(|copy| copy.listed.as_of == order.as_of);
-    let (copy, identity) = copy.zip(state.identity.as_ref()).context(
-        "the store no longer has the copy to rewind to, so the volumes are not served; \
-         start them as they are with `kubectl hanse promote`",
-    )?;
+    let (copy, identity) = copy
+        .zip(state.identity.as_ref())
+        .context("the store no longer has the copy to rewind to")
+        .context(NOT_REWOUND)?;
     let outline = validation::validate(&store.indexed()?, copy.snapshot, &paths.volumes, true)?;
+    if state.ahead {
+        save_volumes(&mut store, &paths.volumes, order.epoch).context(NOT_REWOUND)?;
+    }
     store.update(|state| {
         let current = state.outgoing(outline.files);
         state.older.extend(current.map(|mut current| {

@@ -15,7 +15,7 @@ use crate::{
     gaps::Gaps,
     pause, problem,
     rewind::{self, Rewind},
-    snapshot,
+    snapshot, state,
     status::{Age, Status},
 };
 
@@ -38,6 +38,7 @@ pub(crate) fn serve(
     let mut primary: Option<Primary> = None;
     let snapshots = status.lock().snapshots.clone();
     loop {
+        let is_starting = primary.is_none();
         let outcome = match &primary {
             Some(primary) => primary.check(),
             None => rewind
@@ -47,6 +48,9 @@ pub(crate) fn serve(
                 .and_then(|()| Primary::start_with(paths.clone(), listen, snapshots.clone()))
                 .map(|started| primary = Some(started)),
         };
+        if is_starting && let Ok(state) = state::load(&paths.store) {
+            status.lock().older = state.listed();
+        }
         status.lock().ready = outcome.is_ok();
         publish_problem(&outcome, status);
         thread::sleep(CHECK_EVERY);

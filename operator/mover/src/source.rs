@@ -9,7 +9,7 @@ use crate::{
     Paths, apply,
     handshake::random,
     identity::{Content, Identity, Position, name_hash},
-    orders, problem, state,
+    older, orders, problem, state,
     store::Store,
     volume::{self, Volume},
 };
@@ -62,7 +62,17 @@ impl Source {
             volumes: volumes.iter().map(|found| name_hash(&found.name)).collect(),
         };
         volume::mark_all(&paths.volumes, &identity)?;
+        let retention = orders::retention(paths).ok();
         store.update(|state| {
+            // The application is about to change the copy that it starts with.
+            state.older.extend(state.outgoing(state.files));
+            if let Some(retention) = retention {
+                older::thin_out(
+                    &mut state.older,
+                    retention,
+                    older::seconds(SystemTime::now()),
+                );
+            }
             state.dataset = Some(identity.position.dataset);
             state.identity = Some(identity.clone());
             (state.good, state.pending, state.arriving) = (None, None, None);

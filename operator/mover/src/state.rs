@@ -97,6 +97,11 @@ impl State {
         })
     }
 
+    /// The older copies, the oldest first.
+    pub(crate) fn listed(&self) -> Vec<Listed> {
+        self.older.iter().map(|copy| copy.listed).collect()
+    }
+
     /// The last good copy, unless an earlier release has mixed it with the busy files of the copy before it.
     pub(crate) fn whole(&self) -> Option<Received> {
         self.good.filter(|_| !self.gaps.is_busy)

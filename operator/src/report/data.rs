@@ -1,6 +1,7 @@
 //! `status.data` and the condition `Protected`. Pure.
 
 use hanse_core::{
+    data::CopyReport,
     id::{MemberName, WorkloadKey},
     slice::{HostStanding, OwnedWorkload, Slice, Unprotected},
     workload::{Consistency, DataDriver, DataRules},
@@ -39,7 +40,20 @@ pub(super) fn status(slice: &Slice, owned: &OwnedWorkload, now: &Time) -> Option
             method => format!("{method:?}"),
         },
         copies: copies.take(MAX_COPIES).collect(),
+        older: owned.source_copy().map(older_copies).unwrap_or_default(),
     })
+}
+
+fn older_copies(report: &CopyReport) -> Vec<OlderCopy> {
+    let copies = report.older.iter().filter_map(|older| {
+        let as_of = Time(Timestamp::from_second(count(older.as_of)).ok()?);
+        Some(OlderCopy::new(
+            as_of,
+            count(older.files),
+            format!("{:?}", older.reason),
+        ))
+    });
+    copies.collect()
 }
 
 fn copy(owned: &OwnedWorkload, name: &MemberName, host: &HostStanding, now: &Time) -> CopyStatus {
@@ -55,14 +69,6 @@ fn copy(owned: &OwnedWorkload, name: &MemberName, host: &HostStanding, now: &Tim
         Some(_) if report.is_current => CopyState::Current,
         Some(_) => CopyState::Behind,
     };
-    let older = report.older.iter().filter_map(|older| {
-        let as_of = Timestamp::from_second(count(older.as_of)).ok()?;
-        Some(OlderCopy::new(
-            Time(as_of),
-            count(older.files),
-            format!("{:?}", older.reason),
-        ))
-    });
     let message = if owned.rejoins(name) {
         let waits = report.problem.as_deref();
         let waits = waits.filter(|_| {
@@ -89,7 +95,7 @@ fn copy(owned: &OwnedWorkload, name: &MemberName, host: &HostStanding, now: &Tim
         lag_seconds: as_of.map(|it| (now.0.as_second() - it.as_second()).max(0)),
         as_of: as_of.map(Time),
         message,
-        older: older.collect(),
+        older: older_copies(&report),
     }
 }
 

@@ -58,9 +58,12 @@ fn rows(data: &DataStatus) -> Vec<Row<'_>> {
             kind: format!("{:?}", copy.state),
             files: None,
         });
-        rows.extend(copy.older.iter().map(|older| Row {
+    }
+    let of_followers = data.copies.iter().map(|copy| (&copy.member, &copy.older));
+    for (member, copies) in of_followers.chain([(&data.primary, &data.older)]) {
+        rows.extend(copies.iter().map(|older| Row {
             as_of: Some(&older.as_of),
-            member: &copy.member,
+            member,
             kind: older.reason.clone(),
             files: Some(older.files),
         }));

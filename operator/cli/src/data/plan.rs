@@ -173,7 +173,7 @@ fn replacement(data: &DataStatus, copy: Option<&CopyStatus>) -> Result<Plan, Str
     })
 }
 
-/// Chooses the newest older copy of at most `time` in a follower that can take over. The files of a copy with the reason `Replaced` belong to
+/// Chooses the newest older copy of at most `time` in the primary, or in a follower that can take over. The files of a copy with the reason `Replaced` belong to
 /// another history, so only its exact time chooses it.
 pub(super) fn rewind(status: &FederatedWorkloadStatus, time: Timestamp) -> Result<Plan, String> {
     let data = data(status)?;
@@ -182,13 +182,21 @@ pub(super) fn rewind(status: &FederatedWorkloadStatus, time: Timestamp) -> Resul
             && status.excluded.iter().all(|row| row.member != copy.member)
     };
     let followers = data.copies.iter().filter(can_start);
-    let (member, older) = followers
-        .flat_map(|copy| copy.older.iter().map(|older| (&copy.member, older)))
+    let mut placements = status.placements.iter();
+    let is_up =
+        placements.any(|row| row.member == data.primary && row.state != PlacementState::Lost);
+    let own = data
+        .older
+        .iter()
+        .filter(|_| is_up)
+        .map(|older| (&data.primary, older));
+    let (member, older) = own
+        .chain(followers.flat_map(|copy| copy.older.iter().map(|older| (&copy.member, older))))
         .filter(|(_, older)| older.as_of.0 == time || older.as_of.0 < time && older.reason != "Replaced")
         .max_by_key(|(_, older)| &older.as_of)
         .ok_or_else(|| {
             format!(
-                "no follower that can take over has an older copy of {time} or before: see `kubectl hanse copies`, and set `data.keep`"
+                "no member that can start it has an older copy of {time} or before: see `kubectl hanse copies`"
             )
         })?;
     let primary = clean(&data.primary);
@@ -279,6 +287,10 @@ impl Plan {
                     Some(copy) => (epoch(copy.epoch) > *before)
                         .then(|| format!("{member} follows {} again", self.primary)),
                 };
+            }
+            // A primary that rewinds in place is ready before and after.
+            DataDecision::Rewind { epoch: before, .. } if epoch(data.epoch) <= *before => {
+                return None;
             }
             DataDecision::HandOver { member, .. } | DataDecision::Rewind { member, .. } => {
                 Some(member)

@@ -139,6 +139,17 @@ fn rewind_chooses_the_newest_copy_of_that_time_in_a_member_that_can_start() {
     assert!(chosen(&status, 2).contains("see `kubectl hanse copies`"));
     status.excluded = vec![testing::exclusion("c", "Cordoned", "it is cordoned")];
     assert!(chosen(&status, 7).contains("b starts with its copy of 2026-01-01T03:00:00Z"));
+
+    status.data.as_mut().unwrap().older =
+        serde_json::from_value(json!([older(5, "Schedule")])).unwrap();
+    assert!(chosen(&status, 7).contains("a starts with its copy of 2026-01-01T05:00:00Z"));
+    let in_place = plan::rewind(&status, "2026-01-01T05:00:00Z".parse().unwrap()).unwrap();
+    assert_eq!(in_place.result(&status), None);
+    status.data.as_mut().unwrap().epoch += 1;
+    assert_eq!(
+        in_place.result(&status).unwrap(),
+        "the primary is ready in a"
+    );
 }
 
 #[test]

@@ -137,8 +137,11 @@ impl Level {
     /// Owners vote on rules, third parties attest members, teams have quotas, and hosts report usage.
     pub const STANDARDS: Self = Self(4);
 
+    /// A primary may rewind to an older copy in its own store.
+    pub(crate) const OWN_REWINDS: Self = Self(5);
+
     /// The newest that this build knows.
-    pub const NEWEST: Self = Self(4);
+    pub const NEWEST: Self = Self(5);
 
     /// The first level at which a workload may have this name.
     pub(crate) fn of_name(name: &ObjectName) -> Self {

@@ -144,7 +144,7 @@ impl Role {
     }
 }
 
-/// A follower's report about its copy. A primary or source reports only its position, timeline and problem.
+/// A follower's report about its copy. A primary or source reports only its position, timeline, problem and older copies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[expect(
@@ -180,7 +180,7 @@ pub struct CopyReport {
     /// The position before which this primary has removed its log.
     #[serde(skip_serializing_if = "is_default")]
     pub log_start: u64,
-    /// The older copies in this follower's store, the oldest first.
+    /// The older copies in this member's store, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub older: Vec<OlderCopy>,
 }

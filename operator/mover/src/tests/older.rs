@@ -191,3 +191,20 @@ fn a_database_is_saved_once_for_each_order_and_the_last_three_copies_stay() {
     assert_eq!(files, [2, 3, 4]);
     assert_eq!(site.files(FileType::Snapshot).len(), 3);
 }
+
+#[test]
+fn a_primary_returns_to_each_copy_that_it_took_as_a_follower_and_saves_its_own_writes() {
+    let (primary, source, successor) = pair();
+    successor.order("keep", r#"{"last": 4}"#);
+    primary.write("file", "second");
+    successor.follow(&source).copy_once().unwrap();
+    successor.serve();
+    successor.write("file", "third");
+    for (as_of, expected) in [(1, "first"), (2, "second"), (3, "third")] {
+        number_copies(&successor);
+        let epoch = 10 + as_of;
+        rewind(&successor.paths, Rewind { epoch, as_of }).unwrap();
+        successor.serve();
+        assert_eq!(successor.read("file"), expected);
+    }
+}

@@ -139,9 +139,6 @@ impl Copies<'_> {
             Some(address) => (address, false),
             None => self.find_pod(&poll.target).await?,
         };
-        if is_ready && poll.target.is_serving_mover() {
-            return Ok((address, Sample::default()));
-        }
         let pod = SocketAddr::new(address, probe.port);
         if let Some((path, epoch)) = probe.copy_now.zip(poll.handover) {
             let url = format!("http://{pod}{path}?handover={}", epoch.0);
@@ -152,6 +149,9 @@ impl Copies<'_> {
         let metrics = self
             .request(http.get(format!("http://{pod}/metrics")))
             .await;
+        if metrics.is_none() && is_ready && poll.target.is_serving_mover() {
+            return Ok((address, Sample::default()));
+        }
         let metrics = metrics.ok_or_else(|| {
             format!(
                 "its pod serves the operator no metrics at port {}",

@@ -44,6 +44,7 @@ pub(crate) struct Target {
     completed: usize,
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub(crate) struct Watched {
     pub(crate) target: Target,
     /// When it got its role.
@@ -56,6 +57,8 @@ pub(crate) struct Watched {
     polled_results: usize,
     /// Whether the placement's objects are ready.
     is_ready: bool,
+    /// Whether a poll has ended while they were ready. A primary's mover lists its older copies from then on.
+    has_answered_ready: bool,
     failures: u32,
     refuses_writes: bool,
     /// The start of a poll, and the age of the copy then. A step of the wall clock changes neither.
@@ -109,7 +112,7 @@ impl Target {
         }
     }
 
-    /// Whether the pod is a primary's mover, which has something to tell only while it is not ready.
+    /// Whether the pod is a primary's mover, which has nothing new to tell while it stays ready.
     pub(crate) fn is_serving_mover(&self) -> bool {
         self.role == Role::Primary && self.probe.writable.is_none()
     }
@@ -132,6 +135,7 @@ impl Watched {
             is_asked: false,
             polled_results: 0,
             is_ready: true,
+            has_answered_ready: false,
             failures: 0,
             refuses_writes: false,
             age: None,
@@ -144,8 +148,10 @@ impl Watched {
 
     pub(crate) fn is_due(&self) -> bool {
         let has_stopped = self.target.role == Role::Diverged && self.refuses_writes;
-        let is_well =
-            self.target.is_serving_mover() && self.is_ready && self.copy.problem.is_none();
+        let is_well = self.target.is_serving_mover()
+            && self.has_answered_ready
+            && self.is_ready
+            && self.copy.problem.is_none();
         !self.is_asked && !has_stopped && !is_well && self.due <= Instant::now()
     }
 
@@ -188,6 +194,8 @@ impl Watched {
             }
             Err(error) => self.note_failure(error),
         }
+        self.has_answered_ready =
+            self.is_ready && !(1..FAILURES_TO_REPORT).contains(&self.failures);
         let age = self.age_at(polled.began).map(|age| age.as_millis());
         self.copy.as_of_ms = age.map(|age| {
             polled
@@ -375,6 +383,7 @@ impl Workloads {
         self.with(key, |state| {
             let watched = state.copy.as_mut()?;
             watched.is_ready = is_ready;
+            watched.has_answered_ready &= is_ready;
             if is_ready && watched.target.role == Role::Primary && watched.failures > 0 {
                 watched.copy.problem = None;
                 watched.report(Instant::now());

@@ -60,9 +60,7 @@ impl State {
                 member,
                 as_of,
             } => {
-                if lineage.has_own_writes(&member) || self.prepared.get(key, &member).is_none() {
-                    return invalid(format!("{member} is no follower"));
-                }
+                self.check_rewind(key, lineage, &member)?;
                 older = Some(as_of);
                 (epoch, Some(member), true, Some(as_of.saturating_mul(1_000)))
             }
@@ -82,7 +80,7 @@ impl State {
             older,
         };
         self.check_choice(key, lineage, &choice)?;
-        let is_source = choice.member.as_ref() == Some(&lineage.source);
+        let is_source = choice.member.as_ref() == Some(&lineage.source) && older.is_none();
         // The end of a drill must not undo the owner's choice.
         if let Some(row) = self.workloads.get_mut(key) {
             row.drill = None;
@@ -100,6 +98,25 @@ impl State {
         if let Some(lineage) = self.lineage_mut(key).filter(|_| is_source) {
             lineage.quorum = None;
             self.update_quorum(index, key);
+        }
+        Ok(())
+    }
+
+    fn check_rewind(
+        &self,
+        key: &WorkloadKey,
+        lineage: &Lineage,
+        member: &MemberName,
+    ) -> Result<(), Rejection> {
+        if lineage.source == *member && self.level >= Level::OWN_REWINDS {
+            let row = self.members.get(member);
+            if row.is_some_and(|row| row.level < Level::OWN_REWINDS) {
+                return invalid(format!(
+                    "the operator of {member} cannot save its files: upgrade it"
+                ));
+            }
+        } else if lineage.has_own_writes(member) || self.prepared.get(key, member).is_none() {
+            return invalid(format!("{member} is no follower"));
         }
         Ok(())
     }

@@ -207,15 +207,18 @@ impl State {
     /// The older copy that the member of `row` starts with. An order stays while its member is the source, because it may be unused.
     fn rewind_under(&self, index: u64, row: &PlacementChange) -> Option<Rewind> {
         let lineage = self.lineage(&row.workload)?;
-        if lineage.source == row.member {
-            return lineage.consents.rewind;
-        }
         let choice = self.choice(&row.workload);
-        let choice = choice.filter(|choice| choice.member.as_ref() == Some(&row.member))?;
-        Some(Rewind {
-            epoch: Epoch(index),
-            as_of: choice.older?,
-        })
+        let choice = choice.filter(|choice| choice.member.as_ref() == Some(&row.member));
+        match choice.and_then(|choice| choice.older) {
+            Some(as_of) => Some(Rewind {
+                epoch: Epoch(index),
+                as_of,
+            }),
+            None => lineage
+                .consents
+                .rewind
+                .filter(|_| lineage.source == row.member),
+        }
     }
 
     /// Follows an edit that adds or removes `spec.data`, or asks for a resync. A workload that is created again starts where it left its data.

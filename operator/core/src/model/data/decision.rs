@@ -30,11 +30,11 @@ pub enum DataDecision {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         after_ms: Option<u64>,
     },
-    /// A follower starts with an older copy from its store.
+    /// A follower or the primary starts with an older copy from its store.
     Rewind {
         /// `status.data.epoch`.
         epoch: Epoch,
-        /// The follower.
+        /// The member with that copy.
         member: MemberName,
         /// The time of that copy, in seconds since 1970.
         as_of: u64,

@@ -210,7 +210,7 @@ fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) 
     let Some(chosen) = choice.member.as_ref().or_else(|| successor(context)) else {
         return (DesiredShares::new(), Some(reasons::no_host(context)));
     };
-    let copy = copy_in(context, chosen).unwrap_or_default();
+    let copy = report_of(context, chosen).unwrap_or_default();
     let as_of_ms = match choice.older {
         // Once the source has stopped, only a start ends the outage. The mover then names a copy that is gone.
         Some(_) if !context.placed.contains_key(source) => choice.after_ms,
@@ -220,7 +220,9 @@ fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) 
         None => copy.as_of_ms,
     };
     let is_diverged = context.view.state.role(context.key, chosen) == Some(Role::Diverged);
-    let obstacle = if !can_take_over(context, chosen) {
+    // A primary that rewinds in place has its room already, and its member may be cordoned.
+    let stays = chosen == source && may_hold_data(context, source);
+    let obstacle = if !stays && !can_take_over(context, chosen) {
         Some("is cordoned, tainted, silent or full")
     } else if as_of_ms < choice.after_ms && !is_diverged {
         Some("does not report the copy that was chosen")
@@ -231,6 +233,17 @@ fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) 
         let waits = format!(
             "{chosen} is to replace {source}, but {obstacle}: let it take over, or choose another copy with `kubectl hanse promote`"
         );
+        return (DesiredShares::new(), Some(waits));
+    }
+    if stays
+        && context
+            .view
+            .state
+            .removals
+            .get(context.key, source)
+            .is_some()
+    {
+        let waits = format!("waiting until its pods in {source} have stopped for the rewind");
         return (DesiredShares::new(), Some(waits));
     }
     let loss = Reason::DataLost {

@@ -273,6 +273,7 @@ fn a_rewind_stops_the_primary_only_while_the_follower_reports_that_copy() {
             as_of,
         })
     };
+    federation.state.level = Level::SAFE_DATA;
     assert!(
         rewind(&mut federation, "acme-1")
             .unwrap()
@@ -335,4 +336,40 @@ fn a_surplus_follower_stays_while_it_has_the_files_that_a_rejoin_replaces() {
     assert_eq!(federation.resync("acme-3"), None);
     assert!(!federation.state.orders(&key(), &name("acme-3")).saves);
     assert!(federation.step().starts_with("acme-3 - "));
+}
+
+#[test]
+fn a_primary_rewinds_from_its_own_store_once_its_pods_have_stopped() {
+    let mut federation = Federation::with_followers();
+    let (primary, as_of) = (name("acme-1"), NOW_MS / 1_000 - 3_600);
+    let mut report = federation
+        .reports
+        .get(&key(), &primary)
+        .unwrap()
+        .as_ref()
+        .clone();
+    report.copy = serde_json::from_value(
+        json!({"older": [{"asOf": as_of, "files": 3, "reason": "Schedule"}]}),
+    )
+    .unwrap();
+    federation
+        .reports
+        .insert(key(), primary.clone(), report.into());
+    let rewind = DataDecision::Rewind {
+        epoch: federation.loss_epoch(),
+        member: primary,
+        as_of,
+    };
+    assert_eq!(federation.decide(rewind), None);
+    assert!(federation.step().starts_with("acme-1 - "));
+    assert_eq!(federation.role("acme-1"), Some(Role::Diverged));
+    assert!(federation.is_between_hosts());
+    federation.in_ledger(State::suppose_removed);
+    assert!(federation.step().starts_with("acme-1 1 "));
+    assert_eq!(
+        federation.orders("acme-1").rewind.map(|order| order.as_of),
+        Some(as_of)
+    );
+    assert!(federation.orders("acme-2").saves);
+    assert_eq!(federation.step(), "");
 }
