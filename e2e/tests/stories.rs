@@ -74,6 +74,7 @@ mod packages;
 mod parts;
 #[path = "placement.rs"]
 mod placement;
+mod postgresql;
 #[path = "quiet.rs"]
 mod quiet;
 #[path = "real_pods.rs"]

@@ -221,7 +221,7 @@ fn settings(store: &Store, cluster: &Id, object: &Value) -> Settings {
     let service = store.get(&id(store, "Service", &cluster.namespace, &name));
     let is_replica = spec["replica"]["enabled"] == true;
     let serves = service
-        .is_ok_and(|found| found["spec"]["selector"]["hanse.dev/primary-is-elsewhere"].is_null());
+        .is_ok_and(|found| found["spec"]["selector"]["hanse.dev/primary-is-elsewhere"] != "true");
     Settings {
         is_replica,
         is_stopped: !is_replica && !serves,

@@ -89,7 +89,7 @@ async fn forward(router: &Router, call: Call) -> io::Result<()> {
         count(Outcome::Overloaded);
         return reply(&mut tunnel, Reply::Overloaded).await;
     };
-    let backends = slot.current().backends(&service, &port).to_vec();
+    let backends = slot.backends(&service, &port).await;
     let Some(pod) = router.connect(backends, client).await else {
         count(Outcome::Unreachable);
         return reply(&mut tunnel, Reply::NoBackend).await;

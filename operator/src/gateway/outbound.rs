@@ -200,7 +200,7 @@ impl Target {
         let client = (has_affinity == Some(true)).then(|| client_hash(caller));
         // kube-proxy may still send connections here when a local pod has become ready.
         let port = self.request.port.as_deref().unwrap_or_default();
-        let backends = slot.current().backends(service, port).to_vec();
+        let backends = slot.backends(service, port).await;
         if let Some(local) = self.router.connect(backends, client).await {
             count(Outcome::Forwarded);
             return relay_locally(pod, local).await;

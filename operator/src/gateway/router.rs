@@ -25,6 +25,9 @@ const MAX_TENANT_CALLS: usize = 256;
 const BACKEND_TIMEOUT: Duration = Duration::from_secs(1);
 const BACKEND_ATTEMPTS: usize = 3;
 
+/// The wait for the pod of a `Single`, whose workload may be ready before this gateway has the new table. A calling gateway waits 5 s.
+const POD_WITHIN: Duration = Duration::from_secs(3);
+
 /// The pause after a failed `accept`, which may fail again at once.
 const ACCEPT_AGAIN: Duration = Duration::from_millis(50);
 
@@ -69,6 +72,16 @@ impl Slot {
 
     pub(super) fn current(&self) -> Arc<Table> {
         self.table.borrow().clone()
+    }
+
+    /// The local pods behind a port, after a wait of at most [`POD_WITHIN`].
+    pub(super) async fn backends(&mut self, service: &str, port: &str) -> Vec<SocketAddr> {
+        _ = timeout(
+            POD_WITHIN,
+            self.withdrawn(|table| table.awaits_pod(service)),
+        )
+        .await;
+        self.current().backends(service, port).to_vec()
     }
 
     /// Ends when the tenant has left, or its table no longer satisfies `is_kept`.

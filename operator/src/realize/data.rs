@@ -2,8 +2,9 @@
 //!
 //! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary takes no more writes. [`mover`] frees a
 //! node for an application that does not fit beside its mover. [`chores`] runs the two jobs that create objects of their own:
-//! [`snapshots`] for a mover, and [`saves`] for a database that rejoins.
+//! [`snapshots`] for a mover, and [`saves`] for a database that rejoins. [`barrier`] keeps clients from a read-only database.
 
+mod barrier;
 mod chores;
 mod demotion;
 mod mover;

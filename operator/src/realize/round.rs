@@ -131,10 +131,13 @@ impl Rounds<'_> {
         if !placement.prepared && own.is_some_and(|member| member.gateway.is_some()) {
             warnings.extend(verified.spec().forwarding_warnings(slice.federation.level));
         }
-        let (copy_target, chore) = (Target::of(&verified), Chore::of(&verified));
+        let (mut copy_target, chore) = (Target::of(&verified), Chore::of(&verified));
 
         let mut built = build(verified);
         self.copies.free_the_node(&mut built).await;
+        if let Some(target) = &mut copy_target {
+            self.copies.keep_barrier(&mut built, self.live, target);
+        }
         let source = Box::pin(self.sources.prepare(&mut built)).await;
         let mut findings = Box::pin(self.host.apply(built)).await;
         let mut source_due = None;

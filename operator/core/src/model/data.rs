@@ -13,6 +13,7 @@ mod decision;
 mod driver;
 mod guard;
 mod quorum;
+mod routing;
 mod sample;
 mod saved_database;
 mod snapshot;

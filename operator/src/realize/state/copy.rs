@@ -30,6 +30,9 @@ const FAILURES_TO_REPORT: u32 = 3;
 /// A handover waits for the copy that is under way and for a last copy. These two and the copy before them may each take `maxLoss`.
 const HANDOVER_COPIES: u32 = 3;
 
+/// The longest wait for the proof of a database's role. Missing metrics must not keep the clients out for good.
+const PROOF_WITHIN: Duration = Duration::from_secs(30);
+
 /// The pod to poll, and the rules for its answers.
 #[derive(Clone)]
 pub(crate) struct Target {
@@ -42,6 +45,8 @@ pub(crate) struct Target {
     quorum: Option<Box<QuorumOrders>>,
     /// The number of the workload's jobs that have completed.
     completed: usize,
+    /// Whether the objects still have the barrier of the database's former role.
+    pub(crate) has_barrier: bool,
 }
 
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
@@ -61,6 +66,8 @@ pub(crate) struct Watched {
     has_answered_ready: bool,
     failures: u32,
     refuses_writes: bool,
+    /// Whether the database needs no barrier of its former role any more.
+    pub(crate) has_taken_role: bool,
     /// The start of a poll, and the age of the copy then. A step of the wall clock changes neither.
     age: Option<(Instant, Duration)>,
     copy: CopyReport,
@@ -102,6 +109,7 @@ impl Target {
             max_loss: spec.data.as_ref()?.max_loss(),
             quorum: placement.orders.quorum.clone(),
             completed: placement.completed.len(),
+            has_barrier: false,
         })
     }
 
@@ -138,6 +146,7 @@ impl Watched {
             has_answered_ready: false,
             failures: 0,
             refuses_writes: false,
+            has_taken_role: false,
             age: None,
             copy: CopyReport::default(),
             reported: (CopyReport::default(), now),
@@ -173,7 +182,7 @@ impl Watched {
 
     fn hurries(&self) -> bool {
         match self.target.role {
-            Role::Primary => self.refuses_writes,
+            Role::Primary => self.refuses_writes || self.target.has_barrier,
             Role::Source | Role::Diverged => !self.refuses_writes,
             Role::Follower { .. } => {
                 let quorum = self.target.quorum.as_ref();
@@ -189,13 +198,20 @@ impl Watched {
             self.note_proof(polled.answer.as_ref().ok().map(|(_, sample)| sample));
         match polled.answer {
             Ok((address, sample)) => {
-                (self.address, self.failures) = (Some(address), 0);
+                // Another instance of the database may have taken over the stream from the source.
+                let is_cut_off =
+                    sample.is_disconnected && matches!(self.target.role, Role::Follower { .. });
+                (self.address, self.failures) = ((!is_cut_off).then_some(address), 0);
+                self.has_taken_role |= self.target.role.is_proven_by(&sample);
                 self.note_sample(sample, polled.began);
             }
             Err(error) => self.note_failure(error),
         }
         self.has_answered_ready =
             self.is_ready && !(1..FAILURES_TO_REPORT).contains(&self.failures);
+        let is_being_promoted =
+            self.target.role == Role::Primary && self.refuses_writes && self.failures == 0;
+        self.has_taken_role |= !is_being_promoted && polled.began > self.since + PROOF_WITHIN;
         let age = self.age_at(polled.began).map(|age| age.as_millis());
         self.copy.as_of_ms = age.map(|age| {
             polled
@@ -210,7 +226,10 @@ impl Watched {
             } else {
                 POLL_EVERY.max(took + took.min(MAX_REST))
             };
-        self.report(polled.began + took) || refused_writes != self.refuses_writes || is_newly_proven
+        self.report(polled.began + took)
+            || refused_writes != self.refuses_writes
+            || is_newly_proven
+            || self.target.has_barrier && self.has_taken_role
     }
 
     /// Returns whether this sample completes the proof of a duty.
@@ -422,7 +441,7 @@ impl Workloads {
             if watched.target.role != Role::Primary {
                 return None;
             }
-            if watched.refuses_writes {
+            if watched.refuses_writes || watched.target.has_barrier {
                 return Some("its database takes no writes yet".to_owned());
             }
             watched

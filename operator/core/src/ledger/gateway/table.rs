@@ -213,6 +213,16 @@ impl Table {
             && self.view.services.get(service).is_some_and(is_elsewhere)
     }
 
+    /// Whether `service` belongs to a `Single` that is placed here and has no ready pod.
+    #[must_use]
+    pub fn awaits_pod(&self, service: &str) -> bool {
+        let mut forwards = self.forwards.get(service).into_iter().flatten();
+        let shared = self.view.services.get(service);
+        shared.is_some_and(|shared| {
+            shared.is_single && shared.is_here && shared.addressing == Addressing::ClusterIp
+        }) && forwards.all(|(_, forward)| forward.backends.is_empty())
+    }
+
     /// All ports on which the gateway listens for this tenant.
     pub fn listen_ports(&self) -> impl Iterator<Item = u16> {
         let forwards = self.forwards.values().flat_map(BTreeMap::values);

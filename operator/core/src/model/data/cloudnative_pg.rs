@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::{
     Orders, QuorumOrders, Role,
     driver::{CustomKind, Driver, Probe, Site, object_at, object_name, prepend},
+    routing,
 };
 use crate::{
     id::WorkloadKey,
@@ -55,22 +56,25 @@ const FIRST_COPY: &str = "hanse-first-copy";
 
 /// The operator's own lag is 0 in a follower that has lost its connection, so it cannot bound a loss. The two times of the last message are
 /// equal in a new connection that has had no message yet. The time of a commit is by the primary's clock, so it counts only up to the receipt
-/// of the last message. A follower has a received position only once it has replayed its own log, so `sealed` never names too low a position.
+/// of the last message, and up to the last write to the local log. The messages of another instance of the same `Cluster` prove nothing.
+/// A follower has a received position only once it has replayed its own log, so `sealed` never names too low a position.
 const QUERIES: &str = "hanse:
   query: |
+    WITH receiver AS (SELECT * FROM pg_stat_wal_receiver WHERE status = 'streaming' AND conninfo ~ '(^| )user=hanse_replica( |$)')
     SELECT (NOT pg_is_in_recovery())::int AS writable,
+      COALESCE(current_setting('hanse.closed', true) = 'on', false)::int AS closed,
       COALESCE(GREATEST(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0', 0)::float8 AS position,
       CASE WHEN pg_is_in_recovery() THEN GREATEST(
         (SELECT received_tli FROM pg_stat_wal_receiver), (SELECT timeline_id FROM pg_control_checkpoint()),
         (SELECT min_recovery_end_timeline FROM pg_control_recovery()), log.timeline
       ) ELSE ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int END AS timeline,
-      (SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming')::int AS connected,
+      (SELECT count(*) FROM receiver)::int AS connected,
       COALESCE(extract(epoch FROM clock_timestamp() - GREATEST((
-        SELECT LEAST(replayed, (SELECT last_msg_receipt_time FROM pg_stat_wal_receiver WHERE status = 'streaming'))
+        SELECT LEAST(replayed, (SELECT last_msg_receipt_time FROM receiver), log.written)
         FROM pg_last_xact_replay_timestamp() AS replayed WHERE replayed IS NOT NULL
       ), (
-        SELECT LEAST(last_msg_send_time, last_msg_receipt_time) FROM pg_stat_wal_receiver
-        WHERE status = 'streaming' AND flushed_lsn >= latest_end_lsn AND last_msg_send_time <> last_msg_receipt_time
+        SELECT LEAST(last_msg_send_time, last_msg_receipt_time) FROM receiver
+        WHERE flushed_lsn >= latest_end_lsn AND last_msg_send_time <> last_msg_receipt_time
       ))), -1)::float8 AS age,
       CASE WHEN pg_is_in_recovery() THEN 0 ELSE log.start END::float8 AS log_start,
       CASE WHEN pg_is_in_recovery() THEN 0 ELSE pg_current_wal_flush_lsn() - '0/0' END::float8 AS flushed,
@@ -80,13 +84,17 @@ const QUERIES: &str = "hanse:
       COALESCE(CASE WHEN pg_is_in_recovery() AND pg_last_wal_receive_lsn() IS NOT NULL AND NOT EXISTS (SELECT FROM pg_stat_wal_receiver)
         THEN substring(current_setting('primary_conninfo') FROM '/hanse-sealed-([0-9]+)') END, '-1')::float8 AS sealed
     FROM (
-      SELECT max(('x' || left(name, 8))::bit(32)::int) AS timeline, COALESCE(min(
-        ('x' || substr(name, 9, 8))::bit(32)::bigint * 4294967296 + ('x' || right(name, 8))::bit(32)::bigint * bytes_per_wal_segment
-      ), 0) AS start
-      FROM pg_ls_waldir(), pg_control_init() WHERE name ~ '^[0-9A-F]{24}$'
+      SELECT max(('x' || left(name, 8))::bit(32)::int) AS timeline, COALESCE(min(begins), 0) AS start,
+        max(modification) FILTER (WHERE begins < pg_last_wal_replay_lsn() - '0/0') AS written
+      FROM (
+        SELECT name, modification,
+          ('x' || substr(name, 9, 8))::bit(32)::bigint * 4294967296 + ('x' || right(name, 8))::bit(32)::bigint * bytes_per_wal_segment AS begins
+        FROM pg_ls_waldir(), pg_control_init() WHERE name ~ '^[0-9A-F]{24}$'
+      ) AS segments
     ) AS log
   metrics:
     - writable: {usage: GAUGE, description: 1 if this instance takes writes.}
+    - closed: {usage: GAUGE, description: 1 if this instance admits only replication.}
     - position: {usage: GAUGE, description: Bytes of the log that this instance has received.}
     - timeline: {usage: GAUGE, description: The timeline of that position.}
     - connected: {usage: GAUGE, description: 1 if this instance streams from its source.}
@@ -181,6 +189,9 @@ fn patch(manifest: &Manifest, cluster: &mut Value, site: &Site<'_>) {
     } else if spec["bootstrap"].is_null() {
         // The webhook's default would belong to no field manager, and stay beside a follower's method.
         spec["bootstrap"] = json!({"initdb": {}});
+    }
+    if site.role == Role::Source {
+        routing::close(spec);
     }
     shorten_waits(spec);
     certify_endpoint(spec, site);

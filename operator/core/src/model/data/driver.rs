@@ -15,7 +15,7 @@ use crate::{
 pub const DATA_LABEL: &str = "hanse.dev/data";
 
 /// No pod has this label. Kubernetes would keep the old endpoints of a Service that loses its selector.
-const ELSEWHERE_LABEL: &str = "hanse.dev/primary-is-elsewhere";
+pub(super) const ELSEWHERE_LABEL: &str = "hanse.dev/primary-is-elsewhere";
 
 pub(super) const CLAIM: &str = "PersistentVolumeClaim";
 pub(super) const SNAPSHOT_KIND: (&str, &str) = ("snapshot.storage.k8s.io", "VolumeSnapshot");

@@ -43,6 +43,8 @@ pub struct LogSample {
     pub start: u64,
     /// Whether commits wait for a follower, and no follower of the set is connected.
     pub commits_wait: bool,
+    /// Whether it admits only replication.
+    pub(super) is_closed: bool,
     /// The end of a primary's log.
     flushed: u64,
     /// The epoch of the synchronous set that it uses.
@@ -64,6 +66,7 @@ impl Probe {
             log: LogSample {
                 start: of_log("log_start").unwrap_or(0),
                 commits_wait: of_log("commits_wait") == Some(1),
+                is_closed: of_log("closed") == Some(1),
                 flushed: of_log("flushed").unwrap_or(0),
                 set: of_log("synchronous_set").map(Epoch),
                 sealed: of_log("sealed").map(Epoch),

@@ -12,6 +12,7 @@ fn target(driver: DataDriver, role: Role) -> Target {
         max_loss: Duration::from_secs(30),
         quorum: None,
         completed: 0,
+        has_barrier: false,
     }
 }
 

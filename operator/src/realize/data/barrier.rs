@@ -1,0 +1,30 @@
+//! Keeps the clients of a database out until that database has taken its new role.
+
+use super::Copies;
+use crate::realize::{build::Built, objects::live::Live, state::copy::Target};
+
+impl Copies<'_> {
+    /// Leaves the barrier of the former role in `built`, or has the round remove it. `target` records which of the two.
+    pub(crate) fn keep_barrier(&self, built: &mut Built<'_>, live: &Live, target: &mut Target) {
+        if target.probe.writable.is_none() {
+            return;
+        }
+        let key = built.verified.key();
+        let has_taken_role = self
+            .workloads
+            .with_copy(key, target.epoch, |watched| Some(watched.has_taken_role));
+        for wanted in &mut built.objects {
+            let found = live.get(&wanted.id).unwrap_or_default();
+            let Some(kept) = target.role.with_former_barrier(&wanted.object, &found) else {
+                continue;
+            };
+            if has_taken_role == Some(true) {
+                self.workloads.with(key, |state| {
+                    state.record.as_mut()?.objects.remove(&wanted.id)
+                });
+            } else {
+                (wanted.object, target.has_barrier) = (kept, true);
+            }
+        }
+    }
+}
