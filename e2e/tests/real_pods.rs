@@ -127,6 +127,22 @@ async fn copies_come_from_snapshots_and_a_failed_snapshot_blocks_no_drain() -> R
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, PostgreSQL and unbound: `.ci/run applications` runs it"]
+async fn no_pool_of_the_shop_stays_on_a_former_primary() -> Result<()> {
+    Box::pin(data::moves::run()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, WordPress, MariaDB and unbound: `.ci/run applications` runs it"]
+async fn the_blog_starts_only_on_a_whole_copy() -> Result<()> {
+    let by_event = &Box::pin(data::blog::run()).await?[data::BLOG.name];
+    for event in ["drill", "return", "damaged_copy"] {
+        assert_eq!(by_event[event].lost_writes, 0, "{event}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd and unbound: `.ci/run data` runs it"]
 async fn a_running_release_with_a_volume_is_federated_fails_over_and_returns() -> Result<()> {
     let by_event = &Box::pin(data::source::run()).await?[data::source::WIKI.name];

@@ -4,11 +4,13 @@
 //! primaries alternate between bergen and riga, so that the owner's cluster stays up and shows the status.
 
 pub mod accidents;
+pub mod blog;
 pub mod gray;
 mod kueue;
 mod latency;
 pub mod lossless;
 pub mod managed;
+pub mod moves;
 pub mod rejoin;
 pub mod rollouts;
 mod setup;
@@ -61,6 +63,16 @@ pub const ORDERS: Store = Store {
     kind: "rows",
     address: "orders-primary:5432",
 };
+
+/// The release of `examples/blog`, whose client writes posts and uploads.
+pub const BLOG: Store = Store {
+    name: "blog",
+    kind: "blog",
+    address: "blog-wordpress:80",
+};
+
+/// The generated password of the blog's administrator, in the working directory of the machines.
+const PASSWORD_FILE: &str = "wordpress-password";
 
 /// The outcomes by workload and event.
 pub type Outcomes = BTreeMap<&'static str, BTreeMap<&'static str, Outcome>>;

@@ -13,7 +13,7 @@
 //	pod shop DB FILES    answers on port 8080 as the web tier of examples/shop, with the stores at these two addresses
 //	pod train DIR STEPS  counts steps, and resumes from the checkpoint in DIR
 //
-// Instead of KIND ADDR, write and list also take "shop URL DNS": a store of the web tier, whose name the server DNS resolves.
+// Instead of KIND ADDR, write and list also take "shop URL [DNS]": a store of the web tier, whose name the server DNS resolves.
 // "blog URL [DNS]" is the WordPress of examples/blog, which gets ten writes a second. WORDPRESS_PASSWORD has the password of its admin.
 package main
 
@@ -80,12 +80,13 @@ func main() {
 
 func chosenStore(arguments []string) store {
 	switch arguments[0] {
-	case "shop":
-		return openShop(clientOf(resolverAt(arguments[2])), arguments[1])
-	case "blog":
+	case "shop", "blog":
 		client := &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 		if len(arguments) > 2 {
 			client = clientOf(resolverAt(arguments[2]))
+		}
+		if arguments[0] == "shop" {
+			return openShop(client, arguments[1])
 		}
 		return openBlog(client, arguments[1])
 	}

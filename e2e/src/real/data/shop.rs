@@ -8,7 +8,8 @@ use anyhow::{Result, ensure};
 use tokio::process::Command;
 
 use super::{
-    Clients, Drill, FILES, HOME, ORDERS, Outcomes, Store, namespace_in, setup, writes::Writes,
+    BLOG, Clients, Drill, FILES, HOME, ORDERS, Outcomes, PASSWORD_FILE, Store, namespace_in, setup,
+    writes::Writes,
 };
 use crate::{
     condition::{SOON, await_condition},
@@ -57,6 +58,7 @@ pub async fn run() -> Result<Outcomes> {
     drill.await_clients(&[CUSTOMER]).await?;
 
     drill.drain(&[CUSTOMER]).await?;
+    drill.ensure_every_pool_writes(&["bergen", "riga"]).await?;
 
     drill.fleet.power_off("bergen").await?;
     drill.await_failover("riga").await?;
@@ -188,8 +190,16 @@ async fn client(fleet: &RealFleet, job: &str, store: Store) -> Result<Command> {
         format!("http://{}.apps.example.com/", store.name)
     };
     let mut command = fleet.switch.namespace.command(program);
+    let mut kind = "shop";
+    if store.name == BLOG.name {
+        kind = BLOG.kind;
+        command.env(
+            "WORDPRESS_PASSWORD",
+            fs::read_to_string(fleet.work.path().join(PASSWORD_FILE))?,
+        );
+    }
     command
-        .args([job, "shop", &url, RESOLVER])
+        .args([job, kind, &url, RESOLVER])
         .env("HOSTNAME", CUSTOMER);
     Ok(command)
 }

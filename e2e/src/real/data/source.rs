@@ -21,7 +21,7 @@ use crate::{
 
 const GUIDE: &str = include_str!("../../../../docs/federate.md");
 
-const SOURCE: &str = "bergen";
+pub(super) const SOURCE: &str = "bergen";
 
 /// The release of `e2e/tests/federate/wiki`.
 pub const WIKI: Store = Store {
@@ -127,7 +127,7 @@ pub async fn run() -> Result<Outcomes> {
 }
 
 /// Returns the witness and the name servers outside the clusters, which end when they are dropped.
-async fn install_with_a_witness(fleet: &RealFleet) -> Result<(Process, [Process; 2])> {
+pub(super) async fn install_with_a_witness(fleet: &RealFleet) -> Result<(Process, [Process; 2])> {
     install::in_each_cluster(fleet, ["amber"; 3], VALUES).await?;
     let founder = &fleet.machines[0];
     founder
@@ -278,7 +278,12 @@ impl Drill {
         .map(drop)
     }
 
-    async fn await_output(&self, member: &str, script: &str, expected: &str) -> Result<()> {
+    pub(super) async fn await_output(
+        &self,
+        member: &str,
+        script: &str,
+        expected: &str,
+    ) -> Result<()> {
         let printed = await_condition(
             format!("`{script}` prints '{expected}' in {member}"),
             SOON,
