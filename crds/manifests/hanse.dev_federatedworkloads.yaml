@@ -1525,6 +1525,34 @@ spec:
                 description: 'Human-readable summary of the hosts: up to three names and a count of the rest, such as `eu-1, us-1, ap-1 +2`. Programs should read `placements`.'
                 maxLength: 256
                 type: string
+              lastDrill:
+                description: The last run of `kubectl hanse drill`, with its result.
+                properties:
+                  member:
+                    description: The member that the workload left.
+                    maxLength: 63
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                  message:
+                    description: The step that failed, and the cause. At most 1024 characters.
+                    maxLength: 1024
+                    type: string
+                  result:
+                    description: '`Passed`, `Failed`, or `Unfinished` while the drill runs and after its command was killed.'
+                    enum:
+                    - Unfinished
+                    - Passed
+                    - Failed
+                    type: string
+                  returnTime:
+                    description: The time at which the move back to that member began, or begins at the latest.
+                    format: date-time
+                    type: string
+                required:
+                - member
+                - result
+                type: object
               ledgerGeneration:
                 description: Generation of the workload in the ledger. The same in every cluster of its owner; increases by one with every accepted change.
                 format: int64

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 mod bundle;
 mod data;
+mod drill;
 mod failover;
 mod overrides;
 mod placement;
@@ -22,6 +23,7 @@ pub use data::{
     CopyState, CopyStatus, DataCommit, DataConsistency, DataDriver, DataKeep, DataRejoin,
     DataRules, DataStatus, OlderCopy,
 };
+pub use drill::{DrillResult, DrillStatus};
 pub use failover::{FailbackRules, FailoverRules, FencedBy, NEVER, OnDisconnect, SurgeWhen};
 pub use overrides::{OverriddenManifests, Override, PatchOperation, PatchOperator};
 pub use placement::{

@@ -179,6 +179,10 @@ async fn drill(fleet: &Fleet) -> Result<()> {
         (&json!(true), &json!(SOURCE)),
         "{report}"
     );
+    let result = "{.status.lastDrill.member} {.status.lastDrill.result}";
+    fleet
+        .await_value(SOURCE, "fwl/wiki", "shop", result, "bergen Passed")
+        .await?;
 
     fleet.kubectl(SOURCE, &wait).await?;
     let mut killed = fleet

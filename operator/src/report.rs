@@ -25,6 +25,7 @@ mod checkpoint;
 mod conditions;
 mod data;
 mod divergence;
+mod drill;
 mod federation;
 mod grants;
 mod member;

@@ -6,7 +6,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{data::DataStatus, rollout::RolloutStatus, traffic::TrafficStatus};
+use super::{data::DataStatus, drill::DrillStatus, rollout::RolloutStatus, traffic::TrafficStatus};
 use crate::{
     condition::Condition,
     schema::{self, DNS_LABEL, MAX_SAFE_INTEGER, REASON},
@@ -44,6 +44,9 @@ pub struct FederatedWorkloadStatus {
     /// State of the rollout, with each host's revision. Set only with `spec.rollout`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,
+    /// The last run of `kubectl hanse drill`, with its result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_drill: Option<DrillStatus>,
     /// Total number of desired replicas across all members.
     #[serde(default)]
     #[schemars(range(min = 0, max = 100_000_000))]

@@ -6,7 +6,11 @@ mod report;
 use std::{net::IpAddr, time::Duration};
 
 use clap::Args;
-use hanse_core::rollout::{MAX_DRILL_SECONDS, Steering};
+use hanse_core::{
+    id::MemberName,
+    level::Level,
+    rollout::{MAX_DRILL_SECONDS, Steering, Verdict},
+};
 use hanse_crds::{
     ConditionStatus, FederatedWorkloadStatus, PlacementState,
     condition::{PROTECTED, READY, SURVIVABLE},
@@ -22,6 +26,7 @@ use self::{
 };
 use crate::{
     failure::Failure,
+    federation,
     output::{Format, Streams},
     parsers::{dns_label, duration},
     prose::clean,
@@ -30,7 +35,8 @@ use crate::{
 
 /// Prove a failover: move a workload off one host and back, without losing a write.
 ///
-/// The workload leaves the host as in a drain, and its host names are probed from this machine. The report has the time of each step, the
+/// The workload leaves the host as in a drain, and its host names are probed from this machine. If a name does not answer
+/// beforehand, nothing moves. The report has the time of each step, the
 /// failed probes, and the writes that a real loss would have cost. The exit code is 1 if the drill fails. If this command is killed, the
 /// workload moves back by itself after --timeout and --hold.
 #[derive(Debug, Args)]
@@ -68,7 +74,9 @@ pub(crate) async fn run(
     let seconds = seconds.filter(|seconds| *seconds <= MAX_DRILL_SECONDS);
     let seconds = seconds
         .ok_or_else(|| workload.refusal("--timeout and --hold must add up to at most one hour"))?;
-    let probes = Probes::begin(&workload.spec.traffic, drill.resolver).await;
+    let probes = Probes::begin(&workload.spec, drill.resolver)
+        .await
+        .map_err(|why| workload.refusal(&why))?;
     let run = Run {
         workload: &workload,
         member: &member,
@@ -84,6 +92,11 @@ pub(crate) async fn run(
             return Err(Failure::Interrupted);
         }
     };
+    if let Err(failure) = run.record(&steps).await {
+        streams.explain(&format!(
+            "The result is not in the workload's status: {failure}\n"
+        ))?;
+    }
     let report = Report::new(&workload, member, steps, probes.results());
     streams.answer(&report, drill.output, Report::render)?;
     report.verdict()
@@ -136,11 +149,35 @@ struct Run<'a> {
 impl Run<'_> {
     /// Has the ledger keep the workload off the member for `seconds` from now.
     async fn request(&self, seconds: u32) -> Result<(), Failure> {
-        let member = self.member.parse().map_err(|_| Failure::NoMember {
+        let member = self.member_name()?;
+        self.send(Steering::Drill { member, seconds }).await
+    }
+
+    /// Puts the result into the ledger, from which each cluster of the owner shows it.
+    async fn record(&self, steps: &[Step]) -> Result<(), Failure> {
+        if federation::is_below(&self.workload.client, Level::DRILL_RESULTS).await {
+            return Ok(());
+        }
+        let failure = steps
+            .iter()
+            .find_map(|step| Some(format!("{}: {}", step.name, step.problem.as_ref()?)));
+        let (member, verdict) = (
+            self.member_name()?,
+            failure.map_or(Verdict::Passed, Verdict::Failed),
+        );
+        self.send(Steering::JudgeDrill { member, verdict }).await
+    }
+
+    fn member_name(&self) -> Result<MemberName, Failure> {
+        self.member.parse().map_err(|_| Failure::NoMember {
             member: self.member.to_owned(),
-        })?;
-        let request = json!(Steering::Drill { member, seconds });
-        self.workload.send(ROLLOUT_ANNOTATION, &request).await?;
+        })
+    }
+
+    async fn send(&self, request: Steering) -> Result<(), Failure> {
+        self.workload
+            .send(ROLLOUT_ANNOTATION, &json!(request))
+            .await?;
         self.workload
             .await_result(ROLLOUT_ANNOTATION, self.drill.timeout, |_| Some(Ok(())))
             .await

@@ -3,6 +3,7 @@
 use std::{fmt::Debug, pin::pin, time::Duration};
 
 use futures::TryStreamExt;
+use hanse_core::level::Level;
 use hanse_crds::{
     Condition, FederatedWorkload, Federation, FederationStatus, Member,
     condition::{READY, REVOKED},
@@ -29,6 +30,15 @@ pub(crate) const FEDERATIONS: &str = "federations.hanse.dev";
 pub(crate) const INSPECTIONS: &str = "inspections.hanse.dev";
 pub(crate) const MEMBERS: &str = "members.hanse.dev";
 pub(crate) const WORKLOADS: &str = "federatedworkloads.hanse.dev";
+
+/// Whether the federation is known to lack `level`. A user who may edit workloads need not be allowed to read the `Federation`.
+pub(crate) async fn is_below(client: &Client, level: Level) -> bool {
+    let found = federation(client)
+        .await
+        .ok()
+        .and_then(|found| found.status?.level);
+    found.is_some_and(|found| i64::from(found) < i64::from(level.0))
+}
 
 /// The federation as the operator of this cluster last reported it.
 pub(crate) async fn federation(client: &Client) -> Result<Federation, Failure> {

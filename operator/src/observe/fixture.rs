@@ -105,6 +105,7 @@ pub(crate) fn owned(hosts: BTreeMap<MemberName, HostStanding>) -> OwnedWorkload 
         shortage: None,
         lineage: None,
         rollout: None,
+        drill: None,
         name_reports: BTreeMap::new(),
     }
 }

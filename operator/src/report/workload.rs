@@ -19,7 +19,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     conditions::{self, Facts, Finding},
-    data,
+    data, drill,
     federation::WAS_REVOKED,
     number::{count, length, small, some_names},
     rollout,
@@ -113,6 +113,7 @@ pub(super) fn status(
     if let Some(owned) = &owned {
         fill(&mut status, question.slice, owned);
         status.data = data::status(question.slice, owned, now);
+        status.last_drill = owned.drill.as_deref().map(drill::status);
         status.rollout = rollout::status(owned);
     }
     let findings = match &owned {

@@ -15,10 +15,7 @@ pub(super) async fn decide(
     plan: &Plan,
     within: Duration,
 ) -> Result<String, Failure> {
-    // A user who may edit workloads need not be allowed to read the `Federation`.
-    let federation = federation::federation(&workload.client).await.ok();
-    let level = federation.and_then(|found| found.status?.level);
-    if level.is_some_and(|level| i64::from(level) < i64::from(Level::SAFE_DATA.0)) {
+    if federation::is_below(&workload.client, Level::SAFE_DATA).await {
         let fields = as_fields(workload, plan)?;
         workload.patch(json!({"spec": {"data": fields}})).await?;
     } else {

@@ -3,8 +3,9 @@
 use std::{convert::Infallible, net::IpAddr, sync::Mutex, time::Duration};
 
 use futures::future::join_all;
-use hanse_crds::TrafficRoute;
+use hanse_crds::{FederatedWorkloadSpec, TrafficRoute};
 use serde::Serialize;
+use serde_json::Value;
 use tokio::{
     net::TcpStream,
     time::{Instant, sleep, timeout},
@@ -15,8 +16,36 @@ use crate::check::delegation::{Resolver, system_resolver};
 const EVERY: Duration = Duration::from_millis(250);
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
-/// The ports to try if a route has no probe.
-const USUAL_PORTS: [u16; 2] = [443, 80];
+/// The ports of an Ingress or a Gateway.
+const WEB_PORTS: [u16; 2] = [443, 80];
+
+/// The attempts on each port before the drill. A resolver's first answer may take longer than a probe.
+const FIRST_ATTEMPTS: usize = 3;
+
+/// The TCP ports on which clients reach the target of a route. The route's own probe decides, if there is one.
+fn ports_of(route: &TrafficRoute, manifests: &[Value]) -> Vec<u16> {
+    if let Some(probe) = &route.probe {
+        return u16::try_from(probe.port).into_iter().collect();
+    }
+    if route.to.kind != "Service" {
+        return WEB_PORTS.into();
+    }
+    let service = manifests
+        .iter()
+        .find(|object| object["kind"] == "Service" && object["metadata"]["name"] == route.to.name);
+    let ports = service
+        .and_then(|service| service["spec"]["ports"].as_array())
+        .into_iter()
+        .flatten();
+    ports
+        .filter(|port| {
+            port["protocol"]
+                .as_str()
+                .is_none_or(|protocol| protocol == "TCP")
+        })
+        .filter_map(|port| port["port"].as_u64()?.try_into().ok())
+        .collect()
+}
 
 /// A duration in seconds, to a tenth.
 pub(super) fn seconds(duration: Duration) -> f64 {
@@ -28,7 +57,7 @@ pub(super) fn seconds(duration: Duration) -> f64 {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Probed {
     pub(super) host: String,
-    /// `None` if the name did not answer before the drill, so that it was not probed.
+    /// `None` if its Service has no TCP port, so that it was not probed.
     pub(super) port: Option<u16>,
     pub(super) sent: u32,
     pub(super) failed: u32,
@@ -56,32 +85,40 @@ pub(super) struct Probes {
 }
 
 impl Probes {
-    /// Finds the port on which each name answers now.
-    pub(super) async fn begin(routes: &[TrafficRoute], resolver: Option<IpAddr>) -> Self {
+    /// Finds the port on which each name answers now. The error names a name that does not answer.
+    pub(super) async fn begin(
+        spec: &FederatedWorkloadSpec,
+        resolver: Option<IpAddr>,
+    ) -> Result<Self, String> {
         let mut probes = Self {
             resolver: resolver.or_else(system_resolver).map(Resolver),
             names: Mutex::default(),
         };
         let mut names = Vec::new();
-        for route in routes {
+        for route in &spec.traffic {
             let mut name = Probed {
                 host: route.host.replace('*', "hanse-probe"),
                 ..Probed::default()
             };
-            let own = route
-                .probe
-                .as_ref()
-                .and_then(|probe| u16::try_from(probe.port).ok());
-            for port in own.into_iter().chain(USUAL_PORTS) {
+            let ports = ports_of(route, &spec.manifests);
+            for port in ports.repeat(FIRST_ATTEMPTS) {
                 if probes.answers(&name.host, port).await {
                     name.port = Some(port);
                     break;
                 }
             }
+            if name.port.is_none() && !ports.is_empty() {
+                let ports: Vec<_> = ports.iter().map(u16::to_string).collect();
+                return Err(format!(
+                    "{} does not answer on port {}: run the drill on a machine that reaches it, or name another resolver with --resolver",
+                    name.host,
+                    ports.join(" or ")
+                ));
+            }
             names.push(name);
         }
         probes.names = Mutex::new(names);
-        probes
+        Ok(probes)
     }
 
     async fn answers(&self, host: &str, port: u16) -> bool {
@@ -139,7 +176,24 @@ impl Probes {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+
+    #[test]
+    fn a_route_is_probed_on_the_ports_of_its_own_target() {
+        let ports = json!([{"port": 53, "protocol": "UDP"}, {"port": 5432}]);
+        let manifests =
+            [json!({"kind": "Service", "metadata": {"name": "pg"}, "spec": {"ports": ports}})];
+        let probed = |kind: &str, probe: Value| {
+            let route =
+                json!({"host": "pg.example", "to": {"kind": kind, "name": "pg"}, "probe": probe});
+            ports_of(&serde_json::from_value(route).unwrap(), &manifests)
+        };
+        assert_eq!(probed("Service", Value::Null), [5432]);
+        assert_eq!(probed("Service", json!({"port": 8008})), [8008]);
+        assert_eq!(probed("Ingress", Value::Null), [443, 80]);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn the_longest_gap_is_the_longest_run_of_failed_probes() {

@@ -75,7 +75,7 @@ impl Report {
             } = name;
             lines.push(match name.port {
                 Some(port) => format!("{host}:{port} failed {failed} of {sent} probes, and its longest gap was {gap:.1} s."),
-                None => format!("{host} was not probed, because it did not answer on this machine before the drill."),
+                None => format!("{host} was not probed, because its Service has no TCP port."),
             });
         }
         if let Some(lag) = self.lag_seconds {

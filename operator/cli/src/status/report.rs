@@ -1,7 +1,7 @@
 //! What `-o json` prints and what the screen shows: the objects and the findings about them.
 
 use hanse_crds::{
-    Condition, ConditionStatus, Exclusion, FederatedWorkload, Fencing, Lease, Member,
+    Condition, ConditionStatus, DrillStatus, Exclusion, FederatedWorkload, Fencing, Lease, Member,
     PlacementMode, PlacementState, PlacementStatus, RolloutPhase, RolloutStatus, StandbyStatus,
     Survives,
     condition::{COMPLIANT, DELETED_ELSEWHERE, PLACED, PROTECTED, READY, STALLED, SURVIVABLE},
@@ -79,6 +79,8 @@ pub(crate) struct WorkloadRow {
     /// The rollout without its history; absent while it is settled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) rollout: Option<RolloutStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) last_drill: Option<DrillStatus>,
 }
 
 /// A condition, made fit to be read.
@@ -199,6 +201,7 @@ impl WorkloadRow {
             protected,
             fencing: status.fencing,
             epoch: status.epoch,
+            last_drill: status.last_drill,
             at_risk,
             healthy: because.is_none(),
             observed: generation.is_none() || status.observed_generation >= generation,

@@ -222,7 +222,7 @@ fn workloads(rows: &[WorkloadRow], paint: Paint) -> String {
             [
                 reasons(row, paint),
                 rollout(row, paint),
-                consistency(row, paint),
+                remarks(row, paint),
             ]
             .concat(),
         );
@@ -230,12 +230,27 @@ fn workloads(rows: &[WorkloadRow], paint: Paint) -> String {
     table.render(paint)
 }
 
-fn consistency(row: &WorkloadRow, paint: Paint) -> String {
-    if !row.has_live_copies {
-        return String::new();
+fn remarks(row: &WorkloadRow, paint: Paint) -> String {
+    let mut remarks = Vec::new();
+    if row.has_live_copies {
+        remarks.push("Its copies are Live, so the copy of a database may not open".to_owned());
     }
-    let warning = "Its copies are Live, so the copy of a database may not open: set `data.consistency: Paused`";
-    faint(&wrap("    ", warning, WIDTH), paint)
+    if let Some(drill) = &row.last_drill {
+        let time = drill
+            .return_time
+            .as_ref()
+            .map(|time| time.0)
+            .unwrap_or_default();
+        let line = format!(
+            "Last drill without {}, until {time}: {:?} {}",
+            drill.member, drill.result, drill.message
+        );
+        remarks.push(crate::prose::clean(line.trim_end()));
+    }
+    remarks
+        .iter()
+        .map(|remark| faint(&wrap("    ", remark, WIDTH), paint))
+        .collect()
 }
 
 fn readiness(row: &WorkloadRow) -> Mood {

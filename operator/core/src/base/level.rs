@@ -140,6 +140,9 @@ impl Level {
     /// A primary may rewind to an older copy in its own store.
     pub(crate) const OWN_REWINDS: Self = Self(5);
 
+    /// A drill ends with its return, and the ledger keeps its result.
+    pub const DRILL_RESULTS: Self = Self(5);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(5);
 

@@ -448,6 +448,10 @@ impl Command {
             Self::HandOver { .. } => (Lane::Leader, Level::TRUST),
             Self::Fail { .. } => (Lane::Member, Level::TASKS_FAIL),
             Self::DecideData { .. } | Self::Attest { .. } => (Lane::Member, Level::SAFE_DATA),
+            Self::Steer {
+                request: Steering::JudgeDrill { .. },
+                ..
+            } => (Lane::Member, Level::DRILL_RESULTS),
             Self::Judge { .. } | Self::Steer { .. } => (Lane::Member, Level::ROLLOUTS),
             Self::Try { .. } => (Lane::Member, Level::TRIALS),
             Self::AdmitWitness { .. } => (Lane::Member, Level::SOURCES),

@@ -39,6 +39,7 @@ mod authorize;
 mod circles;
 mod data_decisions;
 mod decisions;
+mod drills;
 mod encoding;
 #[cfg(test)]
 mod fixture;

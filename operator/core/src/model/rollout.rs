@@ -164,6 +164,11 @@ pub enum Steering {
     RestartPod { member: MemberName, pod: String },
     /// Moves the workload off `member`, and back after `seconds`. It needs no `spec.rollout`, and replaces an earlier request.
     Drill { member: MemberName, seconds: u32 },
+    /// Records the result of the drill that left `member`.
+    JudgeDrill {
+        member: MemberName,
+        verdict: Verdict,
+    },
 }
 
 /// The longest time for which a drill keeps a workload off a member.
@@ -177,6 +182,12 @@ pub struct Drill {
     pub member: MemberName,
     /// When the workload moves back, in seconds since 1970 by the leader's clock.
     pub until: i64,
+    /// Whether it moves the workload no more.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ended: bool,
+    /// Its result, unless it is under way or its command was killed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Verdict>,
 }
 
 /// The last restarts that the owner asked for.

@@ -11,7 +11,7 @@ use crate::{
     data::Lineage,
     id::{Generation, MemberName, WorkloadKey},
     level::Level,
-    rollout::Progress,
+    rollout::{Drill, Progress},
     schedule::{Diagnosis, Shortage},
     shared,
     traffic::NameReports,
@@ -48,6 +48,9 @@ pub struct OwnedWorkload {
     /// Its rollout, with `spec.rollout`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Box<Progress>>,
+    /// Its last drill.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drill: Option<Box<Drill>>,
     /// The name servers' reports about its host names.
     #[serde(skip_serializing_if = "NameReports::is_empty")]
     pub name_reports: NameReports,
@@ -95,6 +98,8 @@ struct Sent {
     #[serde(default)]
     rollout: Option<Box<Progress>>,
     #[serde(default)]
+    drill: Option<Box<Drill>>,
+    #[serde(default)]
     name_reports: NameReports,
 }
 
@@ -115,6 +120,7 @@ impl TryFrom<Sent> for OwnedWorkload {
             shortage: sent.shortage,
             lineage: sent.lineage,
             rollout: sent.rollout,
+            drill: sent.drill,
             name_reports: sent.name_reports,
         })
     }

@@ -19,7 +19,7 @@ use crate::{
     command::Failure,
     data::{Lineage, Orders, Role},
     id::{Digest, Epoch, Generation, MemberName, WorkloadKey},
-    rollout::{Assignment, Progress, Restarts},
+    rollout::{Assignment, Drill, Progress, Restarts},
     schedule::{Diagnosis, Shortage},
     traffic::NameReports,
     workload::{ManifestId, Share},
@@ -287,6 +287,8 @@ pub(super) struct WorkloadPart {
     lineage: Option<Lineage>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     rollout: Option<Box<Progress>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    drill: Option<Box<Drill>>,
     #[serde(default, skip_serializing_if = "NameReports::is_empty")]
     name_reports: NameReports,
 }
@@ -306,6 +308,7 @@ impl Row for OwnedWorkload {
             shortage: self.shortage.clone(),
             lineage: self.lineage.clone(),
             name_reports: self.name_reports.clone(),
+            drill: self.drill.clone(),
             rollout: self.rollout.clone(),
         }
     }
@@ -323,6 +326,7 @@ impl Row for OwnedWorkload {
             shortage: part.shortage,
             lineage: part.lineage,
             name_reports: part.name_reports,
+            drill: part.drill,
             rollout: part.rollout,
         }
     }

@@ -157,6 +157,7 @@ pub(super) fn workload(
         born: row.born,
         removed: row.removed,
         lineage: row.lineage.clone(),
+        drill: row.drill.clone(),
         hosts: hosts(state, standing, key),
         diagnosis: standing.diagnoses.get(key).cloned().unwrap_or_default(),
         shortage: standing.shortages.get(key).cloned(),

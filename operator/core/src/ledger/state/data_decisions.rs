@@ -82,9 +82,7 @@ impl State {
         self.check_choice(key, lineage, &choice)?;
         let is_source = choice.member.as_ref() == Some(&lineage.source) && older.is_none();
         // The end of a drill must not undo the owner's choice.
-        if let Some(row) = self.workloads.get_mut(key) {
-            row.drill = None;
-        }
+        self.end_drill(key);
         if let Some(consents) = self.lineage_mut(key).map(|lineage| &mut lineage.consents) {
             if is_source {
                 consents.adopt = Some(Epoch(index));

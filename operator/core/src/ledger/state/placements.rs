@@ -58,6 +58,7 @@ impl State {
                 self.prepare(index, row);
             } else {
                 self.note(index, author, &row);
+                self.follow_drill(&row);
                 self.avoid(&row);
                 self.fail_interrupted(&row);
                 let was_placed = self.placements.get(&row.workload, &row.member).is_some();
@@ -71,6 +72,7 @@ impl State {
         for row in placements {
             if self.is_current(&row) && self.may_place(&row) {
                 self.note(index, author, &row);
+                self.follow_drill(&row);
                 self.promote(index, &row);
                 self.place(index, row);
             }

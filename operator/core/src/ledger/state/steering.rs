@@ -1,11 +1,9 @@
 //! An owner's requests about a rollout, its restarts of pods, and its drills.
 
-use std::collections::BTreeSet;
-
-use super::{Rejection, Rollout, State, Workload, rows::at_revision};
+use super::{Rejection, Rollout, State, Workload, drills, rows::at_revision};
 use crate::{
     id::{Epoch, MemberName, WorkloadKey},
-    rollout::{Drill, MAX_DRILL_SECONDS, Phase, PodRestart, Progress, Steering, Verdict},
+    rollout::{Phase, PodRestart, Progress, Steering, Verdict},
     workload::Manifest,
 };
 
@@ -65,80 +63,11 @@ impl State {
             Steering::Drill { member, seconds } => {
                 row.drill = Some(self.drill(key, &row, member, seconds)?.into());
             }
+            Steering::JudgeDrill { member, verdict } => drills::judge(&mut row, &member, verdict)?,
         }
         self.workloads.insert(key.clone(), row);
         self.advance_rollout(key);
         Ok(())
-    }
-
-    fn drill(
-        &self,
-        key: &WorkloadKey,
-        row: &Workload,
-        member: MemberName,
-        seconds: u32,
-    ) -> Result<Drill, Rejection> {
-        if seconds > MAX_DRILL_SECONDS {
-            return Err(Rejection::invalid("a drill lasts at most one hour"));
-        }
-        if let Some(stateful) = self.leaves_volumes_behind(key, row) {
-            let name = &stateful.name;
-            return Err(Rejection::invalid(format!(
-                "the volumes of workload '{name}' would stay behind: give it `spec.data` first"
-            )));
-        }
-        let now = (self.time_ms / 1_000).cast_signed();
-        let last = row.drill.as_ref();
-        if let Some(other) = last.filter(|last| last.member != member && now < last.until) {
-            return Err(Rejection::invalid(format!(
-                "a drill keeps it off {} already",
-                other.member
-            )));
-        }
-        if self.placements.get(key, &member).is_none()
-            && last.is_none_or(|last| last.member != member)
-        {
-            return Err(Rejection::invalid(format!("it does not run in {member}")));
-        }
-        Ok(Drill {
-            member,
-            until: now + i64::from(seconds),
-        })
-    }
-
-    /// The first workload with volumes that are not copied, among `key` and the workloads that move with it.
-    fn leaves_volumes_behind(&self, key: &WorkloadKey, row: &Workload) -> Option<WorkloadKey> {
-        let mut moving: BTreeSet<_> = row
-            .spec
-            .companions(key)
-            .into_iter()
-            .chain([key.clone()])
-            .collect();
-        let neighbours = self
-            .workloads
-            .iter()
-            .filter(|(other, _)| other.owner == key.owner && other.namespace == key.namespace);
-        let mut staying: Vec<_> = neighbours.collect();
-        let follows = |other: &Workload, moving: &BTreeSet<WorkloadKey>| {
-            moving
-                .iter()
-                .any(|led| other.spec.placement.together.contains(&led.name))
-        };
-        while let Some(index) = staying
-            .iter()
-            .position(|(_, other)| follows(other, &moving))
-        {
-            moving.insert(staying.swap_remove(index).0.clone());
-        }
-        let is_database =
-            |manifest: &Manifest| manifest.group_kind().is("postgresql.cnpg.io", "Cluster");
-        let is_uncopied = |row: &Workload| {
-            row.spec.data.is_none()
-                && (row.spec.has_claims() || row.spec.manifests.iter().any(is_database))
-        };
-        moving
-            .into_iter()
-            .find(|moved| self.workloads.get(moved).is_some_and(is_uncopied))
     }
 
     fn check_pod(

@@ -20,7 +20,9 @@ impl Drills {
     pub(crate) fn note(&mut self, input: &ObserverInput<'_>, key: &WorkloadKey) {
         self.0.remove(key);
         let workload = input.state.workloads.get(key);
-        if let Some(drill) = workload.and_then(|workload| workload.drill.as_deref()) {
+        if let Some(drill) = workload.and_then(|workload| workload.drill.as_deref())
+            && !drill.ended
+        {
             self.0.insert(key.clone(), drill.clone());
         }
     }
@@ -29,7 +31,7 @@ impl Drills {
     pub(crate) fn judge(&mut self, input: &ObserverInput<'_>, observations: &mut Observations) {
         self.0
             .retain(|_, drill| input.time < drill.until + RETURNS_WITHIN);
-        for (key, Drill { member, until }) in &self.0 {
+        for (key, Drill { member, until, .. }) in &self.0 {
             let about = observations.of_mut(key);
             if input.time < *until {
                 about.drill = Some(DrillPhase::Away(member.clone()));

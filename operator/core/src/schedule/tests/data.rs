@@ -192,6 +192,14 @@ fn a_drill_hands_over_twice_and_its_member_follows_in_between() {
     );
     hand_over(&mut federation, 101, ["acme-3", "acme-1"]);
     assert_eq!(federation.at(102), "");
+
+    // The drill has ended, so the workload stays in the member that takes over next.
+    federation.schedule("acme-1", Scheduling::Drained);
+    federation.copy("acme-2", 31);
+    hand_over(&mut federation, 200, ["acme-1", "acme-3"]);
+    federation.schedule("acme-1", Scheduling::Enabled);
+    federation.copy("acme-1", 1);
+    assert_eq!(federation.at(201), "");
 }
 
 #[test]

@@ -1,7 +1,10 @@
 //! A drill moves one workload off a member, and back without a further request.
 
 use super::*;
-use crate::{rollout::Steering, schedule::eligible::diagnosis::Diagnosis};
+use crate::{
+    rollout::{Steering, Verdict},
+    schedule::eligible::diagnosis::Diagnosis,
+};
 
 impl Federation {
     /// Asks for a drill that ends at second 100.
@@ -106,4 +109,38 @@ fn a_drill_is_refused_if_a_workload_that_follows_would_leave_its_volumes() {
             .contains("workload 'cache' would stay behind"),
         "{rejection}"
     );
+}
+
+#[test]
+fn a_failover_after_a_drill_is_not_undone_and_the_result_stays() {
+    let mut federation = Federation::of(&["acme-1", "acme-2"]).with(Mode::Single, None);
+    federation.state.level = Level::NEWEST;
+    federation.at(0);
+    federation.drill("acme-1");
+    for second in [1, 2, 101] {
+        federation.at(second);
+    }
+    assert!(federation.at(102).starts_with("acme-1 1 "));
+    let (key, verdict) = (
+        WEB.parse().unwrap(),
+        Verdict::Failed("no answer".to_owned()),
+    );
+    let request = Steering::JudgeDrill {
+        member: "acme-1".parse().unwrap(),
+        verdict: verdict.clone(),
+    };
+    federation
+        .state
+        .steer(federation.index, &key, request)
+        .unwrap();
+
+    federation.lose_and_fence("acme-1");
+    federation.at(200);
+    federation.at(201);
+    assert_eq!(federation.shares(), [("acme-2".to_owned(), 1)].into());
+    let epoch = Epoch(federation.index + 1);
+    federation.change("acme-1", |row| row.lease = Lease::Held { epoch });
+    assert_eq!(federation.at(202), "");
+    let drill = federation.state.workloads[&key].drill.clone().unwrap();
+    assert_eq!((drill.ended, drill.verdict), (true, Some(verdict)));
 }
