@@ -1274,7 +1274,7 @@ spec:
             description: Observed state of the workload, from the latest scheduling decision and the hosts' latest reports.
             properties:
               conditions:
-                description: 'Conditions of the workload. `Ready`: all replicas are ready. `Placed`: every replica has a host. `Compliant`: every host is within the domicile and has a matching grant. `Survivable`: the workload survives the loss of any one member, or of the domain in `placement.survive`. `Protected` (only with claims or `spec.data`): a failover would keep the data. `Progressing`: a rollout to the hosts is in progress. `Stalled`: no progress is possible without intervention. `Synced` (only as `False`, with the annotation `hanse.dev/gitops`): this object differs from the version that runs.'
+                description: 'Conditions of the workload. `Ready`: all replicas are ready. `Placed`: every replica has a host. `Compliant`: every host is within the domicile and has a matching grant. `Survivable`: the workload survives the loss of any one member, or of the domain in `placement.survive`. `Protected` (only with claims, `spec.data` or `spec.source`): a failover would start the current version of the whole application, with its data. `Progressing`: a rollout to the hosts is in progress. `Stalled`: no progress is possible without intervention. `Synced` (only as `False`, with the annotation `hanse.dev/gitops`): this object differs from the version that runs.'
                 items:
                   description: The latest observation of one aspect of an object's state.
                   properties:
@@ -1339,6 +1339,9 @@ spec:
                           description: The copy has all writes before this time.
                           format: date-time
                           type: string
+                        busy:
+                          description: Whether the last attempt failed only because the application keeps writing. A planned move still loses nothing.
+                          type: boolean
                         epoch:
                           description: The epoch at which the member got this role.
                           format: int64

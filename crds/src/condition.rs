@@ -28,7 +28,7 @@ pub const STALLED: &str = "Stalled";
 pub const ROUTED: &str = "Routed";
 /// Workload: it survives the loss that its placement says it must.
 pub const SURVIVABLE: &str = "Survivable";
-/// Workload with claims: a failover would keep their data.
+/// Workload with claims or a source: a failover would start the current version of the whole application, with its data.
 pub const PROTECTED: &str = "Protected";
 /// Job: it has succeeded. Other workloads lack this condition.
 pub const COMPLETE: &str = "Complete";
@@ -59,6 +59,14 @@ pub const VERIFIED: &str = "Verified";
 pub const REVOKED: &str = "Revoked";
 /// The reason of [`SYNCED`] on the object of a workload that another cluster has deleted.
 pub const DELETED_ELSEWHERE: &str = "DeletedElsewhere";
+/// The reason of [`PROTECTED`] while a source's new version is not captured yet.
+pub const SOURCE_UPGRADING: &str = "SourceUpgrading";
+/// The reason of [`PROTECTED`] while no version of a source can be captured.
+pub const SOURCE_NOT_CAPTURED: &str = "SourceNotCaptured";
+/// The reason of [`PROTECTED`] while some objects of an application, or their data, exist in one member alone.
+pub const LEFT_BEHIND: &str = "LeftBehind";
+/// The reason of [`PROGRESSING`] after a fault or a loss, as opposed to an edit or a planned move.
+pub const RECOVERING: &str = "Recovering";
 
 /// The latest observation of one aspect of an object's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]

@@ -15,6 +15,8 @@ const SOURCE: &str = "bergen";
 const OTHER: &str = "lubeck";
 const WITNESS: &str = "tie";
 const TITLE: &str = "{.spec.template.spec.containers[0].env[0].value}";
+const CAPTURED_TITLE: &str =
+    "{.spec.manifests[?(@.kind=='Deployment')].spec.template.spec.containers[0].env[0].value}";
 
 /// The fields that show a write to the application's objects.
 const TRACES: &str = "jsonpath={range .items[*]}{.metadata.uid} {.metadata.generation} {.metadata.labels} {.metadata.managedFields[*].manager}{'\\n'}{end}";
@@ -269,10 +271,8 @@ async fn two_clusters_and_a_witness_keep_a_running_release_through_the_loss_of_e
     federate(&fleet).await?;
     let witness = start_witness(directory.path(), ports).await?;
     helm(&mut fleet, &["--set=title=second"]).await?;
-    let captured =
-        "{.spec.manifests[?(@.kind=='Deployment')].spec.template.spec.containers[0].env[0].value}";
     fleet
-        .await_value(OTHER, "fwl/wiki", "shop", captured, "second")
+        .await_value(OTHER, "fwl/wiki", "shop", CAPTURED_TITLE, "second")
         .await?;
     await_quorum(&fleet, OTHER, Quorum::Healthy).await?;
     drill(&fleet).await?;
@@ -358,18 +358,87 @@ async fn await_common_node(fleet: &Fleet) -> Result<String> {
     Ok(common.await?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "`.ci/run rare` runs it"]
-async fn the_mover_follows_the_application_off_a_drained_node() -> Result<()> {
+async fn source_with_a_volume(name: &str) -> Result<Fleet> {
     let mut plan = MemberPlan::new(SOURCE);
     plan.chart_values.push("rbac.sources=true".to_owned());
-    let mut fleet = Fleet::federated("drained-source", [plan]).await?;
+    let mut fleet = Fleet::federated(name, [plan]).await?;
     install_hold_and_volumes(&mut fleet).await?;
     prepare_the_source(&fleet).await?;
     helm(&mut fleet, &["--set=volume=true,replicas=1", "--wait"]).await?;
     let federate = ["federate", "wiki", "-n", "shop", "--helm-release=wiki"];
     let workload = fleet.hanse(SOURCE, &federate).await?;
     fleet.apply_yaml(SOURCE, &workload).await?;
+    Ok(fleet)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run rare` runs it"]
+async fn a_stopped_capture_is_in_the_status_and_an_unchanged_secret_stops_none() -> Result<()> {
+    let mut fleet = source_with_a_volume("stopped-capture").await?;
+    fleet.await_ready(SOURCE, "wiki", "shop").await?;
+    let kubectl = async |fleet: &Fleet, line: &str| {
+        fleet
+            .kubectl(SOURCE, &line.split(' ').collect::<Vec<_>>())
+            .await
+    };
+    let await_protection = async |fleet: &Fleet, words: &str| {
+        await_condition(format!("Protected says {words}"), SOON, async || {
+            let message = fleet
+                .value(
+                    SOURCE,
+                    "fwl/wiki",
+                    "shop",
+                    "{.status.conditions[?(@.type=='Protected')].message}",
+                )
+                .await?;
+            ensure!(message.contains(words), "{message}");
+            Ok(())
+        })
+        .await
+    };
+    for value in ["outside", "another"] {
+        kubectl(&fleet, "-n shop delete secret mail").await?;
+        kubectl(
+            &fleet,
+            &format!("-n shop create secret generic mail --from-literal=key={value}"),
+        )
+        .await?;
+        helm(
+            &mut fleet,
+            &[&format!("--set=volume=true,replicas=1,title={value}")],
+        )
+        .await?;
+        if value == "another" {
+            let remedy = "-n shop annotate fwl wiki hanse.dev/source-secrets-";
+            await_protection(&fleet, remedy).await?;
+            kubectl(&fleet, remedy).await?;
+        }
+        fleet
+            .await_value(SOURCE, "fwl/wiki", "shop", CAPTURED_TITLE, value)
+            .await?;
+    }
+    helm(&mut fleet, &["--set=volume=true,replicas=2"]).await?;
+    await_protection(&fleet, "has claims and several pods").await?;
+
+    helm(&mut fleet, &["--set=volume=true,replicas=1"]).await?;
+    kubectl(
+        &fleet,
+        "-n shop create cronjob report --image=any --schedule=@yearly",
+    )
+    .await?;
+    kubectl(
+        &fleet,
+        r#"-n shop patch fwl wiki --type=merge -p {"spec":{"source":{"helmRelease":null}}}"#,
+    )
+    .await?;
+    await_protection(&fleet, "alone: CronJob 'report';").await?;
+    fleet.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run rare` runs it"]
+async fn the_mover_follows_the_application_off_a_drained_node() -> Result<()> {
+    let fleet = source_with_a_volume("drained-source").await?;
     let mut node = await_common_node(&fleet).await?;
     // The first drain has two nodes to choose from, and the second drain leaves one node.
     for _ in 0..2 {

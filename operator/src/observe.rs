@@ -27,7 +27,7 @@ use hanse_core::{
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    member::{description, kinds, rights},
+    member::{description, kinds},
     requests::{
         inspections, invitations, motions, questions, revocation, timings, workload_requests,
     },
@@ -49,6 +49,7 @@ pub(crate) mod member;
 mod problems;
 mod rejoins;
 mod requests;
+mod rights;
 mod standards;
 mod usage;
 mod workloads;
@@ -60,6 +61,8 @@ pub use member::{
 };
 pub use problems::{Accepted, Notes, Problem, Problems};
 pub(crate) use workloads::object_key;
+#[cfg(test)]
+pub(crate) use workloads::spec::spec_of;
 pub use workloads::{gitops::Divergence, readers::CircleReaders};
 
 // The paths of earlier releases.

@@ -9,6 +9,8 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
+use hanse_crds::condition::{LEFT_BEHIND, RECOVERING, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING};
+
 fn read(path: &str) -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let text = fs::read_to_string(root.join(path)).unwrap();
@@ -70,6 +72,15 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
     used.extend(words(&read("src/report/workload.rs"), '"'));
     used.extend(words(&read("src/report/data.rs"), '"'));
     used.extend(words(&read("src/report/rollout.rs"), '"'));
+    used.extend(
+        [
+            LEFT_BEHIND,
+            RECOVERING,
+            SOURCE_NOT_CAPTURED,
+            SOURCE_UPGRADING,
+        ]
+        .map(str::to_owned),
+    );
     for module in [
         "src/observe/workloads/round.rs",
         "src/observe/workloads.rs",

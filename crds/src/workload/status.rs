@@ -99,7 +99,8 @@ pub struct FederatedWorkloadStatus {
     pub excluded: Vec<Exclusion>,
     /// Conditions of the workload. `Ready`: all replicas are ready. `Placed`: every replica has a host. `Compliant`: every host is within
     /// the domicile and has a matching grant. `Survivable`: the workload survives the loss of any one member, or of the domain in
-    /// `placement.survive`. `Protected` (only with claims or `spec.data`): a failover would keep the data. `Progressing`: a rollout to the
+    /// `placement.survive`. `Protected` (only with claims, `spec.data` or `spec.source`): a failover would start the current version of the
+    /// whole application, with its data. `Progressing`: a rollout to the
     /// hosts is in progress. `Stalled`: no progress is possible without intervention. `Synced` (only as `False`, with the annotation
     /// `hanse.dev/gitops`): this object differs from the version that runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

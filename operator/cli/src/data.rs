@@ -148,7 +148,12 @@ async fn carry_out(
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     let plan = plan.map_err(|why| workload.refusal(&why))?;
-    confirm_with(&plan.consequence, "Continue? [y/N] ", common.yes, streams)?;
+    confirm_with(
+        &workload.named_in(&plan.consequence),
+        "Continue? [y/N] ",
+        common.yes,
+        streams,
+    )?;
     let result = decision::decide(workload, &plan, common.timeout).await?;
     streams.answer_line(&result)
 }

@@ -13,7 +13,7 @@ use hanse_core::{
 };
 use hanse_crds::{
     ConditionStatus, FederatedWorkloadStatus, PlacementState,
-    condition::{PROTECTED, READY, SURVIVABLE},
+    condition::{LEFT_BEHIND, PROTECTED, READY, SURVIVABLE},
     names::ROLLOUT_ANNOTATION,
 };
 use kube::Client;
@@ -115,7 +115,9 @@ fn holds(status: &FederatedWorkloadStatus, condition: &str) -> Result<(), String
 fn choose_host(status: &FederatedWorkloadStatus, asked: Option<&str>) -> Result<String, String> {
     holds(status, READY)?;
     holds(status, SURVIVABLE)?;
-    if status.data.is_some() {
+    // A drill shows how the application fares without the objects that stay behind. It must not start an old version.
+    let protected = status.conditions.iter().find(|row| row.type_ == PROTECTED);
+    if protected.is_some_and(|row| row.reason != LEFT_BEHIND) {
         holds(status, PROTECTED)?;
     }
     let hosts = status

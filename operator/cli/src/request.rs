@@ -60,10 +60,15 @@ impl Workload {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
+    /// `text` with this workload's name in its commands.
+    pub(crate) fn named_in(&self, text: &str) -> String {
+        text.replace("WORKLOAD", &self.to_string())
+    }
+
     pub(crate) fn refusal(&self, why: &str) -> Failure {
         Failure::Unchanged {
             workload: self.to_string(),
-            why: why.to_owned(),
+            why: self.named_in(why),
         }
     }
 

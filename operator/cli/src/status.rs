@@ -33,7 +33,7 @@ const EXIT_CODES: &str = "Exit codes: 1 if the answer is FAILING, 124 if --wait 
 
 /// Show the health of the federation: its quorum, members and workloads.
 ///
-/// The output begins with SAFE, AT RISK (all workloads run, but one more loss would stop some) or FAILING (a workload does not run, or no
+/// The output begins with SAFE, AT RISK (all workloads run, but one more loss would stop some; or an edit or a move is under way) or FAILING (a workload does not run, or no
 /// decisions can be made), followed by the reasons.
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]

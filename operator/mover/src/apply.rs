@@ -73,7 +73,7 @@ pub(crate) fn apply(
         {
             bail!(
                 "claim '{}' is empty in the primary, so this follower keeps its files; \
-                 start them with `kubectl hanse promote`, or put any file into that claim",
+                 start them with `kubectl hanse promote WORKLOAD MEMBER`, or put any file into that claim",
                 volume.name.display()
             );
         }

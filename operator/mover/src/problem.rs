@@ -31,10 +31,7 @@ impl fmt::Display for Cause {
             Self::Unreachable => "the primary is unreachable; check its mover and the gateways",
             Self::NoSecret => "the secret is missing or empty; check the Secret of the mover",
             Self::WrongSecret => "the primary has another secret; give both clusters the same secret",
-            Self::OtherDataset => {
-                "the primary's data does not continue this follower's, so the follower keeps its files; \
-                 `kubectl hanse promote` starts them, and `kubectl hanse resync` discards them"
-            }
+            Self::OtherDataset => "the primary's data does not continue this follower's, so the follower keeps its files",
             Self::Interrupted => "the transfer was interrupted and is retried; check the network if this lasts",
             Self::PrimaryFailed => "the primary could not make the copy; remove the cause there",
             Self::Invalid => "the copy is invalid and was refused; check that both clusters have the same claims",

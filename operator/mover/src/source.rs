@@ -14,8 +14,6 @@ use crate::{
     volume::{self, Volume},
 };
 
-const REMEDY: &str = "start a copy with `kubectl hanse promote`";
-
 pub(crate) struct Source {
     paths: Paths,
     store: Store,
@@ -50,8 +48,8 @@ impl Source {
             Ok(Some(identity)) => Some(identity),
             _ if adopt.is_some() && adopt != state.adopted => None,
             Ok(None) if !orders::expects_data(paths) => None,
-            Ok(None) => bail!("the volumes have lost their data, and are not served; {REMEDY}"),
-            Err(error) => bail!("{error}, so it is not served; {REMEDY}"),
+            Ok(None) => bail!("the volumes have lost their data, and are not served"),
+            Err(error) => bail!("{error}, so it is not served"),
         };
         // A source that restarts during a handover still equals its last copy.
         let content = identity.as_ref().filter(|_| state.ahead);
@@ -94,7 +92,7 @@ impl Source {
         let volumes = volume::list(&self.paths.volumes)?;
         match identify(Some(&self.identity), &volumes) {
             Ok(_) => Ok(()),
-            Err(error) => bail!("{error}, so it is not served; {REMEDY}"),
+            Err(error) => bail!("{error}, so it is not served"),
         }
     }
 

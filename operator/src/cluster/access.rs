@@ -9,6 +9,7 @@ use std::{
 use hanse_core::{
     id::{MemberName, OwnerName, WorkloadKey},
     isolation::Isolation,
+    source::Uncaptured,
     workload::FenceImage,
 };
 use hanse_crds::names;
@@ -46,6 +47,8 @@ pub struct Cluster {
     pub(crate) backlog: Backlog,
     /// The workloads with a Service that the gateway does not reach from here, each with the cause.
     pub(crate) unreachable: watch::Sender<BTreeMap<WorkloadKey, String>>,
+    /// The workloads with a source here of which the other members lack a part.
+    pub(crate) uncaptured: watch::Sender<BTreeMap<WorkloadKey, Uncaptured>>,
     /// The workloads whose revision has failed a gate here. The gateway declines their callers.
     pub(crate) withdrawn: watch::Sender<BTreeSet<WorkloadKey>>,
     /// The public address of each load balancer behind NAT, by its private address.

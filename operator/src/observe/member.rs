@@ -5,7 +5,6 @@
 //! | [`description`] | this cluster's own `Member` | `Describe` |
 //! | [`hosting_policy`] | `HostingPolicy`s | `PublishGrants` |
 //! | [`kinds`] | definitions of custom kinds, and the API server's discovery | `PublishKinds` |
-//! | [`rights`] | the same, and the operator's own RBAC rules | `PublishForbiddenKinds` |
 //! | [`capacity`] | `Node`s and `Pod`s | nothing: it reports how much this cluster can still run |
 //!
 //! [`terms`] hands the grants and attributes to the rest of this operator, because a host decides by its own API server's objects only.
@@ -16,7 +15,6 @@ mod chart_policy;
 pub(super) mod description;
 pub(crate) mod hosting_policy;
 pub(super) mod kinds;
-pub(super) mod rights;
 pub(super) mod terms;
 
 pub(crate) use chart_policy::apply_chart_policy;

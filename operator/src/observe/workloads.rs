@@ -86,7 +86,7 @@ mod renew;
 mod round;
 pub(super) mod sealing;
 mod shareable;
-mod spec;
+pub(super) mod spec;
 mod takeover;
 
 /// Workloads processed at once. Each waits most of the time for the API server or the ledger.

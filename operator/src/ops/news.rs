@@ -206,12 +206,16 @@ fn held_up(key: &WorkloadKey, old: Option<&OwnedWorkload>, new: &OwnedWorkload) 
         note,
         member: member.cloned(),
     };
-    let waited = old.is_some_and(|old| old.diagnosis.unplaced.is_some());
+    // A move and a queue end by themselves.
+    let is_held_up = |workload: &OwnedWorkload| {
+        let diagnosis = &workload.diagnosis;
+        diagnosis.unplaced.is_some() && !diagnosis.is_between_hosts() && !diagnosis.is_queued()
+    };
     let unplaced = new
         .diagnosis
         .unplaced
         .clone()
-        .filter(|_| !waited && !new.removed);
+        .filter(|_| is_held_up(new) && !old.is_some_and(is_held_up) && !new.removed);
     let mut news: Vec<_> = unplaced.map(|why| of(None, why)).into_iter().collect();
     for (member, host) in &new.hosts {
         let before = old.and_then(|old| old.hosts.get(member));

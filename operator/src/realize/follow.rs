@@ -1,13 +1,16 @@
 //! Marks workloads for a round when the slice, this cluster's terms or its lease change.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use hanse_core::{
     active::Role,
     id::WorkloadKey,
     slice::{AssignedPlacement, Slice},
 };
-use tokio::time::{Instant, sleep_until};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep_until},
+};
 
 use super::{
     ledger::Ledger, objects::inventories::Inventories, state::Workloads, status::Reporter,
@@ -123,14 +126,12 @@ impl Triggers<'_> {
         }
     }
 
-    /// Marks the workloads whose Services the gateway stops reaching, or reaches again.
-    pub(super) async fn follow_paths(&self, agenda: &Agenda<WorkloadKey>) {
-        let (mut unreachable, mut last) = (self.cluster.unreachable.subscribe(), Vec::new());
-        while unreachable.changed().await.is_ok() {
-            agenda.mark_all(last);
-            last = unreachable.borrow_and_update().keys().cloned().collect();
-            agenda.mark_all(last.clone());
-        }
+    /// Marks the workloads whose Services the gateway stops reaching or reaches again, and the sources whose capture has a new result.
+    pub(super) async fn follow_surroundings(&self, agenda: &Agenda<WorkloadKey>) {
+        tokio::join!(
+            follow_keys(self.cluster.unreachable.subscribe(), agenda),
+            follow_keys(self.cluster.uncaptured.subscribe(), agenda),
+        );
     }
 
     /// Gives the workloads that stop with this member's lease an urgent round when the lease ends, and when it is held again.
@@ -178,6 +179,23 @@ fn is_new_work(before: Option<&AssignedPlacement>, placement: &AssignedPlacement
         ..before.clone()
     });
     placement.role.is_some() || renewed.as_ref() != Some(placement)
+}
+
+/// Marks each workload whose entry in `notes` comes, changes or goes.
+async fn follow_keys<T: Clone + PartialEq>(
+    mut notes: watch::Receiver<BTreeMap<WorkloadKey, T>>,
+    agenda: &Agenda<WorkloadKey>,
+) {
+    let mut last = notes.borrow_and_update().clone();
+    while notes.changed().await.is_ok() {
+        let newest = notes.borrow_and_update().clone();
+        let changed = last
+            .keys()
+            .chain(newest.keys())
+            .filter(|key| last.get(key) != newest.get(key));
+        agenda.mark_all(changed.cloned());
+        last = newest;
+    }
 }
 
 #[cfg(test)]

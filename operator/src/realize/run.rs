@@ -242,7 +242,7 @@ pub async fn run(
             stop.run_until_cancelled(triggers.follow_terms(agenda)),
             stop.run_until_cancelled(triggers.follow_guests(agenda)),
             stop.run_until_cancelled(triggers.follow_lease(agenda)),
-            stop.run_until_cancelled(triggers.follow_paths(agenda)),
+            stop.run_until_cancelled(triggers.follow_surroundings(agenda)),
             stop.run_until_cancelled(trials.answer_trials()),
             stop.run_until_cancelled(inspector.answer_inspections().boxed()),
             stop.run_until_cancelled(autoscalers.follow(&cluster.client, live, stop)),

@@ -66,6 +66,8 @@ impl Reporter<'_> {
         } else {
             self.check_pods(key, is_ready).await
         };
+        let has_fault = pods.trouble.is_some() || health.phase == PlacementPhase::Failed;
+        self.workloads.note_start(key, is_ready, has_fault);
         let warnings = [self.old_claims(key), warnings].concat();
         self.publish(
             key,
@@ -120,9 +122,17 @@ impl Reporter<'_> {
             copy: self.workloads.copy_report(key, health.epoch),
             host_names: self.host_names(key),
         };
-        let report = report::build(key, health, outcome, surroundings);
+        let mut report = report::build(key, health, outcome, surroundings);
+        report.uncaptured = self
+            .cluster
+            .uncaptured
+            .borrow()
+            .get(key)
+            .cloned()
+            .map(Box::new);
         let mut reports = self.reports.lock();
         let before = reports.placements.get(key);
+        report.is_failing |= before.is_some_and(|before| report::has_degraded(before, &report));
         if before.is_some_and(|before| **before == report) {
             return;
         }

@@ -8,7 +8,7 @@ use hanse_core::{
 };
 use hanse_crds::{
     Condition, ConditionStatus, Exclusion, PlacementState, PlacementStatus,
-    condition::{COMPLETE, COMPLIANT, PLACED, PROGRESSING, READY, STALLED, SURVIVABLE},
+    condition::{COMPLETE, COMPLIANT, PLACED, PROGRESSING, READY, RECOVERING, STALLED, SURVIVABLE},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -59,6 +59,21 @@ impl Finding {
         Condition::new(kind, holds, &reason, message, now.clone()).observed_at(generation)
     }
 
+    /// The first of two findings about one condition that is false. If both are false, the message has both causes.
+    pub(super) fn worse(first: Option<Self>, second: Option<Self>) -> Option<Self> {
+        match (first, second) {
+            (Some(mut first), Some(second)) if first.holds == ConditionStatus::False => {
+                first.message = format!("{}; also, {}", first.message, second.message);
+                Some(first)
+            }
+            (first, second) => second.or(first),
+        }
+    }
+
+    pub(super) fn is_recovery(&self) -> bool {
+        self.reason == RECOVERING
+    }
+
     /// Whether there is no answer yet: one that was given before holds.
     pub(super) fn waits(&self) -> bool {
         self.reason == NOT_DRILLED
@@ -100,12 +115,18 @@ pub(super) struct Facts<'a> {
     pub(super) scaled_by: Option<&'a str>,
     pub(super) desired: i32,
     pub(super) ready: i32,
+    /// The reason and the message for a successor that has never become ready.
+    pub(super) failed_start: Option<(&'static str, String)>,
 }
 
 /// The conditions, in the order in which they are shown.
 pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
     let Facts { owned, placed, .. } = facts;
-    let failed = failure(placed).or_else(|| missing_endpoint(owned));
+    let failed = facts
+        .failed_start
+        .clone()
+        .or_else(|| failure(placed))
+        .or_else(|| missing_endpoint(owned));
     let at = placed
         .iter()
         .map(|it| format!("{} {}/{}", it.member, it.ready, it.replicas));
@@ -121,6 +142,7 @@ pub(super) fn find(facts: &Facts<'_>) -> Vec<Finding> {
         Some((reason, message)) => (*reason, message.clone()),
         None if unplaced => ("NotPlaced", String::new()),
         None if is_queued => ("Queued", String::new()),
+        None if facts.is_recovering() => (RECOVERING, at.clone()),
         None => ("Moving", at.clone()),
     };
     let nowhere = placed.is_empty() || is_undecided(owned);
@@ -145,6 +167,23 @@ pub(super) fn has_succeeded(owned: &OwnedWorkload) -> bool {
 }
 
 impl Facts<'_> {
+    /// Whether replicas are missing because pods fail, or because a member that ran them is lost or silent.
+    fn is_recovering(&self) -> bool {
+        let lineage = self.owned.lineage.as_ref();
+        let has_fault = self.owned.hosts.iter().any(|(name, host)| {
+            let has_run =
+                !host.standby || lineage.is_some_and(|lineage| lineage.has_own_writes(name));
+            let is_failing = host
+                .report
+                .as_ref()
+                .is_some_and(|report| report.is_failing && report.epoch == host.epoch);
+            has_run && !host.lease_held || host.is_placed() && is_failing
+        });
+        let mut states = self.placed.iter().map(|placement| placement.state);
+        has_fault
+            || states.any(|state| matches!(state, PlacementState::Silent | PlacementState::Stopped))
+    }
+
     fn is_ready(&self) -> bool {
         let settled = self.placed.iter().all(|it| {
             matches!(
@@ -295,6 +334,8 @@ fn placement(facts: &Facts<'_>, nowhere: bool, at: &str) -> Finding {
             let why = why_unplaced(facts) + &why_together(facts.owned);
             let reason = if facts.owned.diagnosis.is_queued() {
                 "Queued"
+            } else if facts.owned.diagnosis.is_between_hosts() {
+                "Moving"
             } else if nowhere {
                 "NoEligibleMember"
             } else {

@@ -3,16 +3,17 @@
 use hanse_core::{
     data::CopyReport,
     id::{MemberName, WorkloadKey},
+    reason::Reason,
     slice::{HostStanding, OwnedWorkload, Slice, Unprotected},
     workload::{Consistency, DataDriver, DataRules},
 };
 use hanse_crds::{
     CopyState, CopyStatus, DataStatus, Exclusion, OlderCopy,
-    condition::{PROTECTED, READY},
+    condition::{LEFT_BEHIND, PROTECTED, READY},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
-use super::{conditions::Finding, number::count};
+use super::{conditions::Finding, number::count, remedies};
 
 /// The bound of the CRD.
 const MAX_COPIES: usize = 32;
@@ -24,14 +25,19 @@ const COMMITS_WAIT: &str = "commits wait, because no follower of the synchronous
     `data.commit: Local` to go on without a follower";
 
 /// `None` without `spec.data`, and before the first placement.
-pub(super) fn status(slice: &Slice, owned: &OwnedWorkload, now: &Time) -> Option<DataStatus> {
+pub(super) fn status(
+    slice: &Slice,
+    key: &WorkloadKey,
+    owned: &OwnedWorkload,
+    now: &Time,
+) -> Option<DataStatus> {
     let lineage = owned.lineage.as_ref()?;
     let lease = slice.members.get(&lineage.source)?.lease;
     let copies = owned
         .hosts
         .iter()
         .filter(|(name, host)| host.standby && **name != lineage.source)
-        .map(|(name, host)| copy(owned, name, host, now));
+        .map(|(name, host)| copy(key, owned, name, host, now));
     Some(DataStatus {
         primary: lineage.source.to_string(),
         epoch: count(lineage.epoch_under(lease.epoch()).0),
@@ -56,7 +62,13 @@ fn older_copies(report: &CopyReport) -> Vec<OlderCopy> {
     copies.collect()
 }
 
-fn copy(owned: &OwnedWorkload, name: &MemberName, host: &HostStanding, now: &Time) -> CopyStatus {
+fn copy(
+    key: &WorkloadKey,
+    owned: &OwnedWorkload,
+    name: &MemberName,
+    host: &HostStanding,
+    now: &Time,
+) -> CopyStatus {
     let is_diverged = owned.has_diverged(name);
     let report = host.copy().cloned().unwrap_or_default();
     let as_of = report
@@ -69,7 +81,7 @@ fn copy(owned: &OwnedWorkload, name: &MemberName, host: &HostStanding, now: &Tim
         Some(_) if report.is_current => CopyState::Current,
         Some(_) => CopyState::Behind,
     };
-    let message = if owned.rejoins(name) {
+    let message = if is_diverged || owned.rejoins(name) {
         let waits = report.problem.as_deref();
         let waits = waits.filter(|_| {
             owned
@@ -78,12 +90,9 @@ fn copy(owned: &OwnedWorkload, name: &MemberName, host: &HostStanding, now: &Tim
                 .is_some_and(|driver| driver.custom_kind.is_some())
         });
         format!(
-            "it cannot continue, and follows again by itself once its member is up and the primary is ready{}",
+            "{}{}",
+            remedies::for_divergence(key, owned, name),
             waits.map(|cause| format!("; {cause}")).unwrap_or_default()
-        )
-    } else if is_diverged {
-        format!(
-            "it may have writes that the primary lacks; `kubectl hanse resync WORKLOAD {name}` deletes them, and `kubectl hanse promote WORKLOAD {name}` starts them"
         )
     } else {
         report.problem.clone().unwrap_or_default()
@@ -94,23 +103,37 @@ fn copy(owned: &OwnedWorkload, name: &MemberName, host: &HostStanding, now: &Tim
         epoch: count(host.epoch.0),
         lag_seconds: as_of.map(|it| (now.0.as_second() - it.as_second()).max(0)),
         as_of: as_of.map(Time),
+        busy: report.is_busy && !is_diverged,
         message,
         older: older_copies(&report),
     }
 }
 
 /// Whether a failover would keep the data; `None` for a workload without data.
-pub(super) fn protection(owned: &OwnedWorkload, excluded: &[Exclusion]) -> Option<Finding> {
+pub(super) fn protection(
+    key: &WorkloadKey,
+    owned: &OwnedWorkload,
+    excluded: &[Exclusion],
+) -> Option<Finding> {
     let Some(rules) = &owned.spec.data else {
-        let message = "its claims have no copy, so it starts with empty volumes in another member: set `spec.data`, or let the application replicate";
-        let has_claims = owned.spec.has_claims();
-        return has_claims.then(|| Finding::new(PROTECTED, false, "NoCopy", message));
+        return has_volumes(owned).then(|| {
+            let remedy = remedies::for_no_copy(key, &owned.spec);
+            let message = format!("its claims have no copy, so it starts with empty volumes in another member: {remedy}");
+            Finding::new(PROTECTED, false, "NoCopy", message)
+        });
     };
     let most = rules.max_loss().as_secs();
     let (reason, message) = match owned.protection() {
-        Ok(members) => return Some(with_current_copies(owned, rules, &members)),
-        Err(Unprotected::NoFollower) => ("NoFollower", why_no_follower(owned, excluded)),
-        Err(Unprotected::Failing(member, cause)) => ("CopyFailing", format!("{member}: {cause}")),
+        Ok(members) => return Some(with_current_copies(key, owned, rules, &members)),
+        Err(Unprotected::NoFollower) => ("NoFollower", why_no_follower(key, owned, excluded)),
+        Err(Unprotected::Failing(member, cause)) => {
+            let remedy =
+                remedy_for_failure(key, owned, &member).map(|remedy| format!("; {remedy}"));
+            (
+                "CopyFailing",
+                format!("{member}: {cause}{}", remedy.unwrap_or_default()),
+            )
+        }
         Err(Unprotected::FirstCopy(member)) => {
             let report = owned.hosts.get(&member).and_then(|it| it.report.as_ref());
             let remark = report.map_or("", |it| &it.message);
@@ -127,7 +150,55 @@ pub(super) fn protection(owned: &OwnedWorkload, excluded: &[Exclusion]) -> Optio
     Some(Finding::new(PROTECTED, false, reason, message))
 }
 
+fn has_volumes(owned: &OwnedWorkload) -> bool {
+    owned.spec.has_claims() || owned.spec.uncopied_database().is_some()
+}
+
+fn remedy_for_failure(
+    key: &WorkloadKey,
+    owned: &OwnedWorkload,
+    member: &MemberName,
+) -> Option<String> {
+    if owned.lineage.as_ref()?.source == *member {
+        return Some(format!(
+            "if it has lost its data, {}",
+            remedies::promote_a_follower(key, owned)?
+        ));
+    }
+    let (rules, copy) = (owned.spec.data.as_ref()?, owned.hosts.get(member)?.copy()?);
+    copy.is_busy
+        .then(|| remedies::for_consistency(key, &owned.spec, rules).to_owned())
+}
+
+/// The reason and the message of `Stalled` for a successor that has never become ready. A job may wait in a queue for any time.
+pub(super) fn failed_start(
+    key: &WorkloadKey,
+    owned: &OwnedWorkload,
+) -> Option<(&'static str, String)> {
+    let primary = &owned.lineage.as_ref()?.source;
+    let host = owned
+        .hosts
+        .get(primary)
+        .filter(|host| host.is_placed() && host.lease_held)?;
+    let reason = host
+        .reason
+        .as_ref()
+        .filter(|reason| !matches!(reason, Reason::FirstPlacement | Reason::WorkloadChanged))?;
+    if !host.copy()?.never_started || owned.has_sound_primary() || owned.spec.is_job() {
+        return None;
+    }
+    let (remedy, cause) = (
+        remedies::for_failed_start(key, owned, reason),
+        &host.report.as_ref()?.message,
+    );
+    Some((
+        "SuccessorNotReady",
+        format!("it does not become ready in {primary}: {remedy}; {cause}"),
+    ))
+}
+
 fn with_current_copies(
+    key: &WorkloadKey,
     owned: &OwnedWorkload,
     rules: &DataRules,
     members: &[&MemberName],
@@ -145,6 +216,12 @@ fn with_current_copies(
         let message = format!("a failover needs the database in {member}: {cause}");
         return Finding::new(PROTECTED, false, "CopyFailing", message);
     }
+    if let Some(database) = owned.spec.uncopied_database() {
+        let message = format!(
+            "the data of {database} has no copy: move it into a workload of its own, with the driver 'CloudNativePG'"
+        );
+        return Finding::new(PROTECTED, false, LEFT_BEHIND, message);
+    }
     let members: Vec<_> = members.iter().map(|name| name.as_str()).collect();
     let (members, most) = (members.join(", "), rules.max_loss().as_secs());
     let message = if rules.has_quorum() {
@@ -153,7 +230,8 @@ fn with_current_copies(
         )
     } else if rules.driver == DataDriver::Volumes && rules.consistency == Consistency::Live {
         format!(
-            "a copy is at most {most} s behind in {members}; it is Live, so the copy of a database may not open: set `data.consistency: Paused`"
+            "a copy is at most {most} s behind in {members}; it is Live, so the copy of a database may not open: {}",
+            remedies::for_consistency(key, &owned.spec, rules)
         )
     } else {
         format!("a copy is at most {most} s behind in {members}")
@@ -188,10 +266,11 @@ pub(super) fn unwritable(
     Some(Finding::new(READY, false, "LocalDatabaseName", misuse?))
 }
 
-fn why_no_follower(owned: &OwnedWorkload, excluded: &[Exclusion]) -> String {
+fn why_no_follower(key: &WorkloadKey, owned: &OwnedWorkload, excluded: &[Exclusion]) -> String {
     if let Some(member) = owned.hosts.keys().find(|name| owned.has_diverged(name)) {
         return format!(
-            "no member follows: `kubectl hanse resync WORKLOAD {member}` makes that diverged member a follower"
+            "no member follows, and {member} has diverged: {}",
+            remedies::for_divergence(key, owned, member)
         );
     }
     let needs = "no member follows: the primary must be ready, and it and another possible host need a gateway with an address and a grant";

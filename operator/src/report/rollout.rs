@@ -2,7 +2,7 @@
 
 use hanse_core::{
     health::bounded,
-    id::MemberName,
+    id::{MemberName, WorkloadKey},
     rollout::{Phase, Progress, Verdict},
     slice::{HostStanding, OwnedWorkload},
     workload::WorkloadSpec,
@@ -26,7 +26,7 @@ const LONGEST_NAME: usize = 512;
 const NAMED_HOSTS: usize = 3;
 
 /// `None` without `spec.rollout`.
-pub(crate) fn status(owned: &OwnedWorkload) -> Option<RolloutStatus> {
+pub(crate) fn status(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<RolloutStatus> {
     let progress = owned.rollout.as_deref().filter(|_| !owned.removed)?;
     let others = owned.hosts.iter().filter(|(name, standing)| {
         (!standing.removing || standing.standby) && !progress.hosts.contains_key(*name)
@@ -42,7 +42,7 @@ pub(crate) fn status(owned: &OwnedWorkload) -> Option<RolloutStatus> {
         .map(|name| host(owned, progress, name))
         .collect();
     status.history = history(&owned.spec);
-    let (phase, message) = summary(progress, &status);
+    let (phase, message) = summary(&key.argument(), progress, &status);
     status.phase = phase;
     status.message = bounded(&message);
     Some(status)
@@ -90,7 +90,7 @@ fn host(owned: &OwnedWorkload, progress: &Progress, name: &MemberName) -> Rollou
     host
 }
 
-fn summary(progress: &Progress, status: &RolloutStatus) -> (RolloutPhase, String) {
+fn summary(workload: &str, progress: &Progress, status: &RolloutStatus) -> (RolloutPhase, String) {
     let RolloutStatus {
         revision,
         stable_revision: stable,
@@ -103,7 +103,7 @@ fn summary(progress: &Progress, status: &RolloutStatus) -> (RolloutPhase, String
         .find(|host| host.state == RolloutHostState::Lost);
     let paused = |cause: &str| {
         let message = format!(
-            "revision {revision} is paused in stage {stage}: {cause}; go on with `kubectl hanse rollout promote`, or return with `undo`"
+            "revision {revision} is paused in stage {stage}: {cause}; go on with `kubectl hanse rollout promote {workload}`, or return with `kubectl hanse rollout undo {workload}`"
         );
         (RolloutPhase::Paused, message)
     };
@@ -112,14 +112,14 @@ fn summary(progress: &Progress, status: &RolloutStatus) -> (RolloutPhase, String
         (Phase::RolledBack, _) => (
             RolloutPhase::RolledBack,
             format!(
-                "revision {revision} was rolled back to revision {stable}: {}; apply another edit, or run `kubectl hanse rollout retry`",
+                "revision {revision} was rolled back to revision {stable}: {}; apply another edit, or run `kubectl hanse rollout retry {workload}`",
                 progress.message
             ),
         ),
         (Phase::AwaitingApproval, _) => (
             RolloutPhase::AwaitingApproval,
             format!(
-                "stage {stage} of revision {revision} waits for `kubectl hanse rollout promote`"
+                "stage {stage} of revision {revision} waits for `kubectl hanse rollout promote {workload}`"
             ),
         ),
         (Phase::Paused, _) if progress.message.is_empty() => {
@@ -197,6 +197,9 @@ pub(super) fn overrule(findings: &mut [Finding], owned: &OwnedWorkload, status: 
     for finding in findings {
         let holds = match finding.kind {
             READY => Some(false),
+            PROGRESSING if finding.is_recovery() && status.phase == RolloutPhase::RollingOut => {
+                None
+            }
             PROGRESSING => Some(status.phase == RolloutPhase::RollingOut),
             STALLED => is_stalled,
             _ => None,

@@ -11,8 +11,8 @@ use hanse_core::{
     workload::{Mode, WorkloadSpec},
 };
 use hanse_crds::{
-    Exclusion, FederatedWorkloadStatus, Fencing, PlacementState, PlacementStatus, StandbyStatus,
-    Survives,
+    ConditionStatus, Exclusion, FederatedWorkloadStatus, Fencing, PlacementState, PlacementStatus,
+    StandbyStatus, Survives,
     condition::{COMPLETE, PROTECTED, set_condition},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -22,7 +22,7 @@ use super::{
     data, drill,
     federation::WAS_REVOKED,
     number::{count, length, small, some_names},
-    rollout,
+    rollout, source,
 };
 use crate::observe::Problem;
 
@@ -112,19 +112,17 @@ pub(super) fn status(
     let owned = question.owned();
     if let Some(owned) = &owned {
         fill(&mut status, question.slice, owned);
-        status.data = data::status(question.slice, owned, now);
+        status.data = data::status(question.slice, question.key, owned, now);
         status.last_drill = owned.drill.as_deref().map(drill::status);
-        status.rollout = rollout::status(owned);
+        status.rollout = rollout::status(question.key, owned);
     }
     let findings = match &owned {
         _ if !question.quorate => question.unanswered(),
         Some(owned) => findings(&status, question, owned),
         None => conditions::unknown("Replicating", "the workload is not in the ledger yet"),
     };
-    if question
-        .owned
-        .is_some_and(|it| !it.spec.has_claims() && it.spec.data.is_none())
-    {
+    let is_judged = question.quorate && question.owned.is_some_and(|owned| !owned.removed);
+    if is_judged && findings.iter().all(|finding| finding.kind != PROTECTED) {
         status.conditions.retain(|it| it.type_ != PROTECTED);
     }
     if question
@@ -135,7 +133,12 @@ pub(super) fn status(
             .conditions
             .retain(|condition| condition.type_ != COMPLETE);
     }
-    let is_said = |kind: &str| before.conditions.iter().any(|it| it.type_ == kind);
+    let is_said = |kind: &str| {
+        before
+            .conditions
+            .iter()
+            .any(|it| it.type_ == kind && it.status != ConditionStatus::Unknown)
+    };
     for finding in findings {
         if finding.waits() && is_said(finding.kind) {
             continue;
@@ -356,8 +359,13 @@ fn findings(
         scaled_by: owned.hosts.values().find_map(|it| Some(scaled(it)?.1)),
         desired: status.desired,
         ready: status.ready,
+        failed_start: data::failed_start(question.key, owned),
     });
-    findings.extend(data::protection(owned, &status.excluded));
+    let of_data = data::protection(question.key, owned, &status.excluded);
+    findings.extend(Finding::worse(
+        of_data,
+        source::protection(owned, question.problem),
+    ));
     if let Some(unwritable) = data::unwritable(slice, question.key, owned)
         && let Some(ready) = findings
             .iter_mut()

@@ -99,6 +99,7 @@ fn local_cluster(settings: &Settings, environment: &Environment, client: kube::C
         pods: environment.pods.clone(),
         backlog: Backlog::default(),
         unreachable: watch::Sender::default(),
+        uncaptured: watch::Sender::default(),
         withdrawn: watch::Sender::default(),
         public_addresses: settings.dns.public_addresses.clone(),
         prometheus: settings.prometheus_url.clone(),

@@ -529,6 +529,8 @@ mod tests {
             ready: 1,
             runs: true,
             endpoints: None,
+            is_failing: false,
+            uncaptured: None,
             copy: None,
             rollout: None,
             rolls_out: false,

@@ -32,6 +32,9 @@ const ATTEMPTS: usize = 30;
 
 const DATABASE_CLAIM: &str = "data-blog-mariadb-0";
 
+/// The mover's store has to fit into a test volume. The log has `MariaDB`'s default size.
+const VALUES: &str = "--set 'persistence.size=400Mi,mariadb.persistence.size=600Mi,mariadb.extraFlags={--innodb-log-file-size=96M}'";
+
 const FEDERATE: &str = r#"kubectl label namespace shop hanse.dev/source=allowed
     kubectl hanse federate blog -n shop --helm-release blog --host blog.apps.example.com | kubectl apply -f -
     kubectl -n shop patch fwl blog --type=merge -p '{"spec": {"data": {"interval": "5s", "maxLoss": "5m"}}}'"#;
@@ -131,7 +134,7 @@ impl Drill {
     async fn federate_the_blog(&self) -> Result<()> {
         let chart = workspace::root().join("examples/blog");
         let install = format!(
-            "helm install blog '{}' -n shop
+            "helm install blog '{}' -n shop {VALUES}
             kubectl -n shop rollout status deployment/blog-wordpress --timeout=3m
             kubectl -n shop get secret blog-passwords -o jsonpath={{.data.wordpress-password}} | base64 -d > {PASSWORD_FILE}",
             chart.display()
@@ -150,7 +153,7 @@ impl Drill {
             "{status}"
         );
         let upgrade = format!(
-            "helm upgrade blog '{}' -n shop --set cron.enabled=false,podAnnotations.edition=second --wait",
+            "helm upgrade blog '{}' -n shop {VALUES} --set cron.enabled=false,podAnnotations.edition=second --wait",
             chart.display()
         );
         self.shell(SOURCE, &upgrade).await?;

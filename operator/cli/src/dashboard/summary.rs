@@ -42,7 +42,7 @@ struct Host {
 
 impl Summary {
     pub(super) fn of(workload: &FederatedWorkload) -> Self {
-        let row = WorkloadRow::of(workload);
+        let row = WorkloadRow::of(workload, k8s_openapi::jiff::Timestamp::now());
         let (safety, problem) = row.problem().unzip();
         let status = workload.status.as_ref();
         let names = status.iter().flat_map(|it| &it.traffic);

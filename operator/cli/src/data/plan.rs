@@ -6,7 +6,7 @@ use hanse_core::{
 };
 use hanse_crds::{
     ConditionStatus, CopyState, CopyStatus, DataStatus, FederatedWorkloadStatus, PlacementState,
-    condition::{PLACED, PROTECTED},
+    condition::{LEFT_BEHIND, PLACED, PROTECTED, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING},
 };
 use k8s_openapi::jiff::Timestamp;
 
@@ -54,6 +54,24 @@ fn is_primary_ready(status: &FederatedWorkloadStatus, data: &DataStatus) -> bool
     placements.any(|row| row.member == data.primary && row.state == PlacementState::Ready)
 }
 
+/// The message of `Protected`, if the data has a current copy and the other members lack objects of the application.
+fn lacking_objects(status: &FederatedWorkloadStatus) -> Option<String> {
+    let protected = status
+        .conditions
+        .iter()
+        .find(|row| row.type_ == PROTECTED)?;
+    [SOURCE_UPGRADING, SOURCE_NOT_CAPTURED, LEFT_BEHIND]
+        .contains(&&*protected.reason)
+        .then(|| clean(&protected.message))
+}
+
+/// Whether a follower has a current copy of the data.
+fn is_copied(status: &FederatedWorkloadStatus) -> bool {
+    let mut conditions = status.conditions.iter();
+    conditions.any(|row| row.type_ == PROTECTED && row.status == ConditionStatus::True)
+        || lacking_objects(status).is_some()
+}
+
 pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<Plan, String> {
     let data = data(status)?;
     let primary = clean(&data.primary);
@@ -64,7 +82,7 @@ pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<
     if !is_ready && data.copies.iter().all(|copy| copy.member != member) {
         let consequence = if member == data.primary {
             format!(
-                "{member} starts with its volumes as they are, even if these are empty. Each other copy stays until `kubectl hanse resync`."
+                "{member} starts with its volumes as they are, even if these are empty. Each other copy stays until you resync it."
             )
         } else {
             format!(
@@ -88,16 +106,12 @@ pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<
             clean(&exclusion.message)
         ));
     }
-    if copy.state == CopyState::Pending {
+    if copy.state == CopyState::Pending && !(copy.busy && is_ready) {
         return Err(format!("{member} has no complete copy yet"));
     }
-    let mut conditions = status.conditions.iter();
-    let is_copied =
-        conditions.any(|row| row.type_ == PROTECTED && row.status == ConditionStatus::True);
-    let keeps_up = copy.state == CopyState::Current && copy.message.is_empty();
-    // An application that is not ready can hand over too, if its data is being copied.
-    if keeps_up
-        && is_copied
+    let keeps_up = copy.state == CopyState::Current && copy.message.is_empty() && is_copied(status);
+    // An application that is not ready can hand over too, if its data is being copied. Its stop puts a busy file at rest.
+    if (keeps_up || copy.busy)
         && status
             .placements
             .iter()
@@ -109,7 +123,10 @@ pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<
                 member: name(member)?,
             },
             consequence: format!(
-                "{primary} stops, and {member} starts once it has the last writes. Nothing is lost."
+                "{primary} stops, and {member} starts once it has the last writes. No write is lost.{}",
+                lacking_objects(status)
+                    .map(|lack| format!(" But {lack}"))
+                    .unwrap_or_default()
             ),
             primary,
         });
@@ -157,7 +174,7 @@ fn replacement(data: &DataStatus, copy: Option<&CopyStatus>) -> Result<Plan, Str
     {
         let time = newer.as_of.as_ref().map(|time| time.0).unwrap_or_default();
         lines.push(format!(
-            "{} has a newer copy, of {time}, which it keeps until `kubectl hanse resync`.",
+            "{} has a newer copy, of {time}, which it keeps until you resync it.",
             clean(&newer.member)
         ));
     }
@@ -196,7 +213,7 @@ pub(super) fn rewind(status: &FederatedWorkloadStatus, time: Timestamp) -> Resul
         .max_by_key(|(_, older)| &older.as_of)
         .ok_or_else(|| {
             format!(
-                "no member that can start it has an older copy of {time} or before: see `kubectl hanse copies`"
+                "no member that can start it has an older copy of {time} or before: see `kubectl hanse copies WORKLOAD`"
             )
         })?;
     let primary = clean(&data.primary);
@@ -222,7 +239,7 @@ pub(super) fn resync(status: &FederatedWorkloadStatus, member: &str) -> Result<P
     let mut conditions = status.conditions.iter();
     if !is_primary_ready(status, data) && conditions.all(|row| row.reason != "CommitsWait") {
         return Err(format!(
-            "its primary in {primary} is not ready, so {member} may have the last good copy: wait, or start that copy with `kubectl hanse promote`"
+            "its primary in {primary} is not ready, so {member} may have the last good copy: wait, or start that copy with `kubectl hanse promote WORKLOAD {member}`"
         ));
     }
     let kind = match copy.state {

@@ -49,7 +49,7 @@ fn accept_loss_names_the_copy_that_starts_and_the_newer_copy_that_cannot() {
     assert_eq!(
         plan.consequence,
         "The copy in c replaces the primary: the writes after 2026-01-01T10:00:00Z in a may be lost.\n\
-         b has a newer copy, of 2026-01-01T11:00:00Z, which it keeps until `kubectl hanse resync`."
+         b has a newer copy, of 2026-01-01T11:00:00Z, which it keeps until you resync it."
     );
     assert_eq!(
         json!(plan.decision),
@@ -136,7 +136,7 @@ fn rewind_chooses_the_newest_copy_of_that_time_in_a_member_that_can_start() {
             .contains("c starts with its copy of 2026-01-01T04:00:00Z, which has 7 files")
     );
     assert!(chosen(&status, 6).contains("b starts with its copy of 2026-01-01T06:00:00Z"));
-    assert!(chosen(&status, 2).contains("see `kubectl hanse copies`"));
+    assert!(chosen(&status, 2).contains("see `kubectl hanse copies WORKLOAD`"));
     status.excluded = vec![testing::exclusion("c", "Cordoned", "it is cordoned")];
     assert!(chosen(&status, 7).contains("b starts with its copy of 2026-01-01T03:00:00Z"));
 
@@ -166,4 +166,22 @@ fn resync_promises_no_new_database_to_a_drained_member() {
         "The diverged data in b is deleted permanently. \
          b gets no new copy while it cannot host the workload: its owner drains it."
     );
+}
+
+#[test]
+fn promote_loses_no_write_for_a_busy_file_or_an_object_that_stays_behind() {
+    for (state, reason, is_busy) in [
+        ("Current", "LeftBehind", false),
+        ("Behind", "CopyFailing", true),
+        ("Pending", "CopyFailing", true),
+    ] {
+        let mut workload = workload(PlacementState::Ready, state);
+        testing::condition(&mut workload, "Protected", False, reason, "");
+        let mut status = status(workload);
+        status.data.as_mut().unwrap().copies[0].busy = is_busy;
+        assert_eq!(
+            decision(plan::promote(&status, "b")),
+            json!({"handOver": {"epoch": 9, "member": "b"}})
+        );
+    }
 }

@@ -4,9 +4,15 @@ use hanse_crds::{
     Condition, ConditionStatus, DrillStatus, Exclusion, FederatedWorkload, Fencing, Lease, Member,
     PlacementMode, PlacementState, PlacementStatus, RolloutPhase, RolloutStatus, StandbyStatus,
     Survives,
-    condition::{COMPLIANT, DELETED_ELSEWHERE, PLACED, PROTECTED, READY, STALLED, SURVIVABLE},
+    condition::{
+        COMPLIANT, DELETED_ELSEWHERE, PLACED, PROGRESSING, PROTECTED, READY, RECOVERING, STALLED,
+        SURVIVABLE,
+    },
 };
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::{
+    apimachinery::pkg::apis::meta::v1::Time,
+    jiff::{SignedDuration, Timestamp},
+};
 use kube::ResourceExt;
 use serde::Serialize;
 
@@ -16,6 +22,9 @@ use super::{
     quorum::FederationRow,
 };
 use crate::prose::clean;
+
+/// The time for which an edit or a planned move may leave replicas missing: the default timeout of Helm and of `kubectl hanse promote`.
+const PROGRESS_WITHIN: SignedDuration = SignedDuration::from_mins(5);
 
 /// The whole answer of `status`.
 #[derive(Debug, PartialEq, Serialize)]
@@ -60,6 +69,9 @@ pub(crate) struct WorkloadRow {
     /// Whether all this is about the workload as it is now, and not about an earlier generation.
     #[serde(skip)]
     pub(super) observed: bool,
+    /// How bad it is if it is not healthy.
+    #[serde(skip)]
+    pub(super) severity: Safety,
     /// Why it would not survive what it must.
     pub(super) at_risk: Option<String>,
     /// That fewer members are ready to take over than were asked for.
@@ -104,7 +116,10 @@ impl Report {
     ) -> Self {
         let federation = FederationRow::of(federation, &members, now);
         let lost_members = lost(&members);
-        let workloads: Vec<WorkloadRow> = workloads.iter().map(WorkloadRow::of).collect();
+        let workloads: Vec<WorkloadRow> = workloads
+            .iter()
+            .map(|workload| WorkloadRow::of(workload, now))
+            .collect();
         let mut findings = federation.findings(&lost_members);
         findings.extend(workloads.iter().filter_map(WorkloadRow::finding));
         findings.extend(lost_members.iter().map(LostMember::finding));
@@ -157,7 +172,7 @@ fn lost(members: &[Member]) -> Vec<LostMember> {
 }
 
 impl WorkloadRow {
-    pub(crate) fn of(workload: &FederatedWorkload) -> Self {
+    pub(crate) fn of(workload: &FederatedWorkload, now: Timestamp) -> Self {
         let status = workload.status.clone().unwrap_or_default();
         let because = explanation(&status.conditions);
         let mut conditions = status.conditions.iter();
@@ -172,11 +187,14 @@ impl WorkloadRow {
             is_deleted.then(|| "was deleted in another cluster, and runs nowhere".to_owned())
         });
         let protected = status.conditions.iter().find(|it| it.type_ == PROTECTED);
+        // Each member of a `Duplicated` has volumes of its own, which no other member takes over.
+        let may_move = workload.spec.placement.mode != PlacementMode::Duplicated
+            || workload.spec.source.is_some();
         let lacks_copy = protected
-            .filter(|found| found.status != ConditionStatus::True && workload.spec.data.is_some())
+            .filter(|found| found.status != ConditionStatus::True && may_move)
             .map(|found| {
                 format!(
-                    "has no usable copy of its data ({}): {}",
+                    "is not protected ({}): {}",
                     clean(&found.reason),
                     clean(&found.message)
                 )
@@ -190,6 +208,11 @@ impl WorkloadRow {
             format!("has {has} of {asked} standbys: no other member can have its objects ready")
         });
         Self {
+            severity: if is_under_way(workload, now) {
+                Safety::AtRisk
+            } else {
+                Safety::Failing
+            },
             lacks_standbys: lacks,
             has_live_copies: status.data.is_some_and(|data| data.consistency == "Live"),
             namespace: workload.namespace().unwrap_or_default(),
@@ -229,7 +252,7 @@ impl WorkloadRow {
     pub(crate) fn problem(&self) -> Option<(Safety, String)> {
         match &self.because {
             Some(because) => Some((
-                Safety::Failing,
+                self.severity,
                 format!("{}: {}", because.reason, because.message),
             )),
             None => Some((Safety::AtRisk, self.risk()?.clone())),
@@ -243,9 +266,14 @@ impl WorkloadRow {
     fn finding(&self) -> Option<Finding> {
         let name = format!("{}/{}", self.namespace, self.name);
         if let Some(because) = &self.because {
-            let message = format!("{name} is not healthy: {}", because.reason);
+            let state = if self.severity == Safety::Failing {
+                "is not healthy"
+            } else {
+                "is changing"
+            };
+            let message = format!("{name} {state}: {}", because.reason);
             return Some(Finding {
-                safety: Safety::Failing,
+                safety: self.severity,
                 message,
             });
         }
@@ -267,6 +295,48 @@ impl WorkloadRow {
         let about = |because: &Because| [PLACED, STALLED, COMPLIANT].contains(&&*because.condition);
         self.because.as_ref().is_some_and(about)
     }
+}
+
+/// Whether a start, an edit or a planned move takes its ordinary course.
+fn is_under_way(workload: &FederatedWorkload, now: Timestamp) -> bool {
+    let is_recent = |time: &Time| now.duration_since(time.0) < PROGRESS_WITHIN;
+    let Some(status) = workload
+        .status
+        .as_ref()
+        .filter(|status| !status.conditions.is_empty())
+    else {
+        return workload
+            .metadata
+            .creation_timestamp
+            .as_ref()
+            .is_some_and(is_recent);
+    };
+    let by_type = |type_: &str| {
+        status
+            .conditions
+            .iter()
+            .find(|condition| condition.type_ == type_)
+    };
+    let is = |type_, wanted| by_type(type_).is_some_and(|condition| condition.status == wanted);
+    if is(STALLED, ConditionStatus::True) || is(COMPLIANT, ConditionStatus::False) {
+        return false;
+    }
+    let is_complete = status.ready >= status.desired;
+    by_type(PROGRESSING).is_some_and(|progress| match progress.reason.as_str() {
+        RECOVERING => false,
+        "Queued" => true,
+        "Replicating" => is_recent(&progress.last_transition_time),
+        "AwaitingApproval" => is_complete,
+        "Settled" => {
+            is(READY, ConditionStatus::True)
+                && by_type(PLACED).is_some_and(|placed| placed.reason == "Moving")
+        }
+        "RollingOut" if status.ready > 0 => true,
+        _ => {
+            progress.status == ConditionStatus::True
+                && (is_complete || is_recent(&progress.last_transition_time))
+        }
+    })
 }
 
 /// The condition that says most about why a workload is not healthy; none if it is, or is deleted. A workload without conditions has
@@ -320,4 +390,36 @@ fn readable_placement(mut placement: PlacementStatus) -> PlacementStatus {
 fn readable_exclusion(mut exclusion: Exclusion) -> Exclusion {
     exclusion.message = clean(&exclusion.message);
     exclusion
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_edit_or_a_move_is_failing_only_after_a_fault_or_five_minutes() {
+        let since: Timestamp = "2026-01-01T00:00:00Z".parse().unwrap();
+        for (reason, minutes, expected) in [
+            ("Moving", 4, Safety::AtRisk),
+            ("Moving", 5, Safety::Failing),
+            (RECOVERING, 0, Safety::Failing),
+        ] {
+            let conditions = [(READY, "False"), (PROGRESSING, "True")]
+                .map(|(name, status)| json!({"type": name, "status": status, "reason": reason, "message": "", "lastTransitionTime": Time(since)}));
+            let mut workload = FederatedWorkload::new(
+                "web",
+                serde_json::from_value(json!({"manifests": []})).unwrap(),
+            );
+            workload.status =
+                serde_json::from_value(json!({"desired": 1, "conditions": conditions})).unwrap();
+            let row = WorkloadRow::of(&workload, since + SignedDuration::from_mins(minutes));
+            assert_eq!(
+                row.finding().unwrap().safety,
+                expected,
+                "{reason} for {minutes} minutes"
+            );
+        }
+    }
 }

@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn a_workload_with_unprotected_claims_survives_without_its_data() {
+    fn a_workload_with_unprotected_claims_is_at_risk() {
         let mut web = web();
         testing::condition(&mut web, "Protected", False, "NoCopy", "");
         let shown = screen(Objects {
@@ -454,12 +454,7 @@ mod tests {
             members: three_members(),
             workloads: vec![web],
         });
-        assert_eq!(
-            shown.lines().next(),
-            Some(
-                "SAFE: 1 workload ready, able to survive the loss of any one member; the data of 1 workload would be lost"
-            )
-        );
+        assert_eq!(shown.lines().next(), Some("AT RISK"));
         assert!(shown.contains("Owner, without its data"), "{shown}");
     }
 
@@ -483,7 +478,7 @@ mod tests {
             shown.lines().take(2).collect::<Vec<_>>(),
             [
                 "AT RISK",
-                "  - shop/web has no usable copy of its data (CopyFailing): b: a volume is full"
+                "  - shop/web is not protected (CopyFailing): b: a volume is full"
             ]
         );
     }

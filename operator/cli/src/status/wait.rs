@@ -106,7 +106,7 @@ fn pending(report: &Report) -> Vec<String> {
     failing.chain(unready).collect()
 }
 
-/// What a workload lacks although its conditions are good: they may be about an earlier version of it.
+/// Why a workload that is not failing is not ready either. Good conditions may be about an earlier version of it.
 fn unready(row: &WorkloadRow) -> Option<String> {
     let WorkloadRow {
         namespace,
@@ -115,8 +115,9 @@ fn unready(row: &WorkloadRow) -> Option<String> {
         desired,
         ..
     } = row;
-    if !row.healthy {
-        return None;
+    if let Some(because) = &row.because {
+        return (row.severity != Safety::Failing)
+            .then(|| format!("{namespace}/{name} is changing: {}", because.reason));
     }
     if !row.observed {
         return Some(format!(

@@ -341,6 +341,12 @@ pub struct WorkloadKey {
 }
 
 impl WorkloadKey {
+    /// `NAMESPACE/NAME`, by which `kubectl hanse` finds the workload in each cluster of its owner.
+    #[must_use]
+    pub fn argument(&self) -> String {
+        format!("{}/{}", self.namespace, self.name)
+    }
+
     /// A short stable id of this workload: the first 16 hexadecimal digits of the SHA-256 of its text. Fits where the text
     /// does not, such as a label's value. With 100,000 workloads two share one with a probability below one in a billion;
     /// so it selects, and the text decides.

@@ -262,6 +262,8 @@ pub fn report(
         ready,
         runs: objects.iter().filter_map(|it| it.object).any(kinds::runs),
         endpoints: None,
+        is_failing: false,
+        uncaptured: None,
         copy: None,
         rollout: None,
         rolls_out: objects

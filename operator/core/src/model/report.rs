@@ -64,6 +64,25 @@ pub struct PlacementReport {
     /// The revision, with `spec.rollout`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Box<RevisionReport>>,
+    /// Whether it is not ready because of a fault, and not because of a start or an update.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_failing: bool,
+    /// In the member of `spec.source`: the part of the application that the other members lack.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncaptured: Option<Box<Uncaptured>>,
+}
+
+/// Why the other members would not start the current version of a source's whole application. Each variant has the details in words.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum Uncaptured {
+    /// An upgrade is under way.
+    Upgrading(String),
+    /// No version is captured until a person acts.
+    Stopped(String),
+    /// These objects exist only in the source.
+    LeftBehind(String),
 }
 
 /// Phrases in a report's message that the leader acts on. Operators of earlier releases can read such a report, unlike a new phase.

@@ -2,11 +2,14 @@
 //! stops its pods without a change of these objects.
 
 mod hold;
+mod left_behind;
 mod selection;
 #[cfg(test)]
 mod tests;
 
 pub use self::{
     hold::{HELD, Hold},
+    left_behind::stays_behind,
     selection::{Capture, KINDS, Selection},
 };
+pub use crate::report::Uncaptured;

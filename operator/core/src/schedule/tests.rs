@@ -212,6 +212,8 @@ impl Federation {
             ready: row.share.total(),
             runs: true,
             endpoints: None,
+            is_failing: false,
+            uncaptured: None,
             copy: None,
             rollout: None,
             rolls_out: false,

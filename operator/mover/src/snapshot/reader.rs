@@ -91,7 +91,7 @@ fn back_up(link: &Arc<Link>, paths: &Paths) -> Result<Outcome> {
             volume
                 .marker
                 .is_some_and(|marker| marker.position.continues(&task.position)),
-            "the claim from the snapshot lacks the data; use a storage class that restores snapshots, or `data.consistency: Paused`"
+            "the claim from the snapshot lacks the data; use a storage class that restores snapshots"
         );
     }
     let files = Frozen {

@@ -5,7 +5,7 @@ use kube::Client;
 
 use crate::{
     cluster::{CallError, Cluster},
-    observe::member::rights::may,
+    observe::rights::may,
     peer::{Peers, reachability::survey},
 };
 

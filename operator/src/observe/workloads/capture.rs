@@ -3,11 +3,16 @@
 //!
 //! A version is captured once it is ready and has lasted for one period, so a broken or half-applied upgrade stays in the source.
 
+mod left_behind;
 mod read;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use hanse_core::{source::Capture, workload::Source};
+use hanse_core::{
+    health,
+    source::{Capture, Uncaptured},
+    workload::{Manifest, Source},
+};
 use hanse_crds::{FederatedWorkload, PlacementMode};
 use kube::{
     Api, Resource as _, ResourceExt as _,
@@ -17,13 +22,19 @@ use kube::{
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
-use self::read::{Obstacle, read_selection};
+use self::{
+    left_behind::LeftBehind,
+    read::{Kind, Obstacle, read_selection},
+};
 use super::{Observer, gitops};
 use crate::cluster::{
     Cluster, agenda::Agenda, bounded, merging, publish_event, watched::ObjectKey,
 };
 
 const PERIOD: Duration = Duration::from_secs(10);
+
+/// An upgrade that takes longer counts as stopped: twice Helm's default timeout.
+const UPGRADE_WITHIN: Duration = Duration::from_mins(10);
 
 /// Annotation on a workload with `data`: the UIDs of the captured Secrets.
 const SECRETS_ANNOTATION: &str = "hanse.dev/source-secrets";
@@ -39,6 +50,35 @@ fn recorded_secrets(object: &FederatedWorkload) -> BTreeMap<String, String> {
 struct Look {
     found: Result<Capture, Obstacle>,
     at: Instant,
+    upgrading_since: Option<Instant>,
+    left_behind: LeftBehind,
+}
+
+impl Look {
+    /// `is_written` says whether the workload has the version that was found.
+    fn uncaptured(&self, is_written: bool) -> Option<Uncaptured> {
+        let objects = &self.left_behind.objects;
+        match &self.found {
+            Err(Obstacle {
+                kind: Kind::Empty | Kind::Stopped,
+                cause,
+            }) => Some(Uncaptured::Stopped(health::bounded(cause))),
+            Err(Obstacle {
+                kind: Kind::Upgrading,
+                cause,
+            }) => Some(Uncaptured::Upgrading(health::bounded(cause))),
+            Ok(_) if !is_written => Some(Uncaptured::Upgrading(format!(
+                "a new version is captured once it has lasted {} s",
+                PERIOD.as_secs()
+            ))),
+            Ok(_)
+            | Err(Obstacle {
+                kind: Kind::Unready,
+                ..
+            }) => (!objects.is_empty())
+                .then(|| Uncaptured::LeftBehind(health::bounded(&objects.join(", ")))),
+        }
+    }
 }
 
 impl Observer<'_> {
@@ -61,6 +101,7 @@ impl Observer<'_> {
                 let look = match (self.sourced_here(&key), last) {
                     (None, _) => {
                         self.sealing.shareable.captured.lock().remove(&key);
+                        self.publish_uncaptured(&key, None);
                         continue;
                     }
                     (_, Some(last)) if last.at.elapsed() < PERIOD => last,
@@ -91,7 +132,12 @@ impl Observer<'_> {
     ) -> Look {
         let key = (object.namespace().unwrap_or_default(), object.name_any());
         let mut found = self.capture(&key, object, source).await;
-        let last = last.map(|look| look.found);
+        let (last, upgrading_since, mut left_behind) = last
+            .map(|look| (Some(look.found), look.upgrading_since, look.left_behind))
+            .unwrap_or_default();
+        let mut is_written = found
+            .as_ref()
+            .is_ok_and(|capture| self.is_captured(&key, object, capture));
         if let Ok(capture) = &found
             && (object.spec.manifests.is_empty() || last.as_ref() == Some(&found))
         {
@@ -103,19 +149,101 @@ impl Observer<'_> {
                 .insert(key.clone(), capture.secrets.clone());
             let written = self.write_capture(object, capture).await;
             if before.as_ref() != Some(&capture.secrets) {
-                rounds.mark(key);
+                rounds.mark(key.clone());
             }
-            found = written.and(found);
+            (found, is_written) = (written.and(found), true);
+        }
+        let kind = found.as_ref().err().map(|obstacle| obstacle.kind);
+        if matches!(kind, None | Some(Kind::Unready))
+            && let Err(error) = left_behind
+                .refresh(&self.cluster.client, &key.0, source)
+                .await
+        {
+            tracing::warn!(%error, namespace = key.0, workload = key.1, "cannot search for the objects that stay in the source");
+        }
+        let upgrading_since =
+            (kind == Some(Kind::Upgrading)).then(|| upgrading_since.unwrap_or_else(Instant::now));
+        if upgrading_since.is_some_and(|since| since.elapsed() > UPGRADE_WITHIN) {
+            found = found.map_err(|obstacle| Kind::Stopped.because(&obstacle.cause));
         }
         if let Err(obstacle) = &found
             && last.as_ref() != Some(&found)
         {
-            self.warn_of(object, obstacle).await;
+            self.tell_of(object, obstacle).await;
         }
-        Look {
+        let look = Look {
             found,
             at: Instant::now(),
+            upgrading_since,
+            left_behind,
+        };
+        self.publish_uncaptured(&key, look.uncaptured(is_written));
+        look
+    }
+
+    /// Hands the result to this member's report, from which each cluster of the owner learns it.
+    fn publish_uncaptured(&self, key: &ObjectKey, result: Option<Uncaptured>) {
+        let Some(key) = self.workload_key(key) else {
+            return;
+        };
+        self.cluster
+            .uncaptured
+            .send_if_modified(|all| match result {
+                Some(result) => all.insert(key, result.clone()) != Some(result),
+                None => all.remove(&key).is_some(),
+            });
+    }
+
+    /// Whether the workload has this version. A new process knows the captured Secrets only from its second look on.
+    fn is_captured(&self, key: &ObjectKey, object: &FederatedWorkload, capture: &Capture) -> bool {
+        let secrets = self.sealing.shareable.captured.lock();
+        object.spec.manifests == capture.manifests
+            && secrets
+                .get(key)
+                .is_none_or(|secrets| *secrets == capture.secrets)
+    }
+
+    /// The workload's manifests in the ledger, with the values of their Secrets.
+    async fn stored_manifests(&self, key: &ObjectKey) -> Option<Vec<Manifest>> {
+        let (key, slice) = (
+            self.workload_key(key)?,
+            self.uplink.slice().borrow().clone()?,
+        );
+        let mut spec = slice.workload(&key)?.spec.as_ref().clone();
+        let values = self
+            .sealing
+            .circles
+            .open(&key, spec.sealed.as_ref()?)
+            .await
+            .ok()?;
+        spec.put_values(&values).ok()?;
+        Some(spec.manifests)
+    }
+
+    /// Fails for a Secret that was created anew with other values. Helm creates the Secret of a hook anew in each upgrade.
+    async fn check_secrets(
+        &self,
+        key: &ObjectKey,
+        object: &FederatedWorkload,
+        capture: &Capture,
+    ) -> Result<(), Obstacle> {
+        let mut recorded = recorded_secrets(object);
+        while let Some(name) = capture.recreated_secret(&recorded) {
+            let stored = self.stored_manifests(key).await;
+            let stored = stored.ok_or_else(|| {
+                Kind::Upgrading.because("the former values of its Secrets cannot be read now")
+            })?;
+            if !capture.keeps_values(name, &stored) {
+                let (namespace, workload) = key;
+                return Err(Obstacle::new(&format!(
+                    "Secret '{name}' was created anew with other values, and the copied data may need the former values, which the other \
+                     hosts still have: restore them, or accept the new values in the source with \
+                     `kubectl -n {namespace} annotate fwl {workload} {SECRETS_ANNOTATION}-`"
+                )));
+            }
+            recorded.remove(name);
         }
+        Ok(())
     }
 
     async fn capture(
@@ -134,18 +262,18 @@ impl Observer<'_> {
         let owned = self.workload_key(key).zip(slice.as_deref());
         let lineage = owned.and_then(|(key, slice)| slice.workload(&key)?.lineage.as_ref());
         let is_held = lineage.is_some_and(|lineage| lineage.source != source.member);
-        if let Some(unready) = selection.unready().filter(|_| !is_held) {
-            return Err(Obstacle::new(&format!("it is not ready: {unready}")));
-        }
         let is_single = object.spec.placement.mode == PlacementMode::Single;
         let capture = selection
             .capture(is_single)
             .map_err(|cause| Obstacle::new(&cause))?;
-        if let Some(name) = capture.recreated_secret(&recorded_secrets(object)) {
-            return Err(Obstacle::new(&format!(
-                "Secret '{name}' was created anew, and the copied data may need its former values, which the other hosts still have: \
-                 compare the values, then remove the workload's annotation `{SECRETS_ANNOTATION}`"
-            )));
+        self.check_secrets(key, object, &capture).await?;
+        if let Some(unready) = selection.unready().filter(|_| !is_held) {
+            let kind = if self.is_captured(key, object, &capture) {
+                Kind::Unready
+            } else {
+                Kind::Upgrading
+            };
+            return Err(kind.because(&format!("it is not ready: {unready}")));
         }
         Ok(capture)
     }
@@ -180,15 +308,16 @@ impl Observer<'_> {
         Ok(())
     }
 
-    async fn warn_of(&self, object: &FederatedWorkload, obstacle: &Obstacle) {
+    async fn tell_of(&self, object: &FederatedWorkload, obstacle: &Obstacle) {
+        let (type_, reason) = match obstacle.kind {
+            Kind::Empty => (EventType::Warning, "SourceEmpty"),
+            Kind::Stopped => (EventType::Warning, "SourceNotCaptured"),
+            Kind::Upgrading => (EventType::Normal, "SourceUpgrading"),
+            Kind::Unready => return,
+        };
         let event = Event {
-            type_: EventType::Warning,
-            reason: if obstacle.is_empty {
-                "SourceEmpty"
-            } else {
-                "SourceNotCaptured"
-            }
-            .into(),
+            type_,
+            reason: reason.into(),
             note: Some(format!(
                 "the other members get no new version of the source: {}",
                 obstacle.cause

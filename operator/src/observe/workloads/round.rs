@@ -39,9 +39,6 @@ mod copy;
 /// How long a companion waits for its main workload before its status shows a problem. `kubectl` applies the main workload last.
 const MAIN_FOLLOWS_WITHIN: Duration = Duration::from_secs(10);
 
-const RETURNING_TO_SOURCE: &str = "its data has moved back to the source and may be half restored: the deletion waits until it is Ready, or \
-                                   until `kubectl hanse promote WORKLOAD SOURCE` accepts the volumes as they are";
-
 /// Why a round could not execute its decision.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RoundError {
@@ -445,11 +442,16 @@ impl Round<'_> {
             return Ok(rest);
         }
         if !orphan
-            && self
-                .owned
-                .is_some_and(OwnedWorkload::is_returning_to_source)
+            && let Some(owned) = self.owned.filter(|owned| owned.is_returning_to_source())
+            && let Some(source) = &owned.spec.source
         {
-            self.complain("Rejected", RETURNING_TO_SOURCE.to_owned());
+            let message = format!(
+                "its data has moved back to the source and may be half restored: the deletion waits until it is Ready, or until \
+                 `kubectl hanse promote {} {}` accepts the volumes as they are",
+                key.argument(),
+                source.member
+            );
+            self.complain("Rejected", message);
             return Ok(Step::Finished(Next::After(PROPOSE_AGAIN)));
         }
         let command = Command::RemoveWorkload { key, seen, orphan };

@@ -111,7 +111,9 @@ impl Collector for RolloutMetrics {
         }
         let slice = self.slices.borrow().clone();
         for (key, owned) in slice.iter().flat_map(|slice| &slice.workloads) {
-            if let Some((progress, status)) = owned.rollout.as_deref().zip(rollout_status(owned)) {
+            if let Some((progress, status)) =
+                owned.rollout.as_deref().zip(rollout_status(key, owned))
+            {
                 let workload = format!("{}/{}", key.namespace, key.name);
                 self.show(&workload, progress, &status);
             }

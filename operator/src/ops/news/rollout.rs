@@ -17,10 +17,10 @@ struct Standing<'a> {
 }
 
 impl<'a> Standing<'a> {
-    fn of(workload: &'a OwnedWorkload) -> Option<Self> {
+    fn of(key: &WorkloadKey, workload: &'a OwnedWorkload) -> Option<Self> {
         Some(Self {
             progress: workload.rollout.as_deref()?,
-            status: rollout_status(workload)?,
+            status: rollout_status(key, workload)?,
         })
     }
 
@@ -38,10 +38,10 @@ pub(super) fn news(
     old: Option<&OwnedWorkload>,
     new: &OwnedWorkload,
 ) -> Vec<News> {
-    let Some(after) = Standing::of(new) else {
+    let Some(after) = Standing::of(key, new) else {
         return Vec::new();
     };
-    let before = old.and_then(Standing::of);
+    let before = old.and_then(|old| Standing::of(key, old));
     let events = [
         opened_stage(before.as_ref(), &after),
         entered_phase(before.as_ref(), &after),

@@ -40,6 +40,8 @@ fn reported(host: HostStanding, phase: PlacementPhase, message: &str) -> HostSta
         ready: 0,
         runs: true,
         endpoints: None,
+        is_failing: false,
+        uncaptured: None,
         copy: None,
         rollout: None,
         rolls_out: false,

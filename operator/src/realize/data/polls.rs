@@ -158,7 +158,13 @@ impl Copies<'_> {
                 probe.port
             )
         })?;
-        Ok((address, probe.read(&metrics)))
+        let mut sample = probe.read(&metrics);
+        // A mover knows neither name.
+        let names = format!("{} {}", poll.key.argument(), self.cluster.member);
+        sample.problem = sample
+            .problem
+            .map(|problem| problem.replacen("WORKLOAD MEMBER", &names, 1));
+        Ok((address, sample))
     }
 
     /// The body of a successful answer of at most [`MAX_METRICS_BYTES`].

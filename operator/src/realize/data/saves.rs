@@ -59,7 +59,11 @@ impl Copies<'_> {
         let claims = bounded(api.list(&which)).await?;
         let claims: Vec<_> = claims.iter().map(|claim| json!(claim)).collect();
         let Some(database) = SavedDatabase::new(key, &cluster, &claims) else {
-            let remedy = "`kubectl hanse resync` goes on without a saved copy";
+            let remedy = format!(
+                "`kubectl hanse resync {} {}` goes on without a saved copy",
+                key.argument(),
+                self.cluster.member
+            );
             return Ok(Some(format!("its primary instance has no claim; {remedy}")));
         };
         // The claim of an earlier save may have been enlarged, and the pods of a Job cannot change.

@@ -237,7 +237,7 @@ fn order_of(metadata: &ObjectMeta, pod: &Value) -> Option<u32> {
 fn with_remedy(error: &CallError) -> String {
     match error {
         CallError::NotFound { .. } => {
-            format!("{error}; install the snapshot controller, or use `data.consistency: Paused`")
+            format!("{error}; install the snapshot controller")
         }
         _ if error.lacks_rights() => {
             "the operator lacks rights; add `volumesnapshots` to the chart value `rbac.kinds`"

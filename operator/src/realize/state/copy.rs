@@ -1,14 +1,18 @@
 //! The state of the copies of data in this member, from the metrics of their pods.
 
+mod start;
+
 use std::{net::IpAddr, time::Duration};
 
 use hanse_core::{
     command::Command,
     data::{CopyReport, LogPosition, Probe, QuorumOrders, Role, Sample},
     id::{Epoch, WorkloadKey},
+    workload::Consistency,
 };
 use tokio::time::Instant;
 
+use self::start::Start;
 use super::Workloads;
 use crate::realize::build::verify::Verified;
 
@@ -42,6 +46,7 @@ pub(crate) struct Target {
     pub(crate) namespace: String,
     pub(crate) selector: String,
     max_loss: Duration,
+    consistency: Consistency,
     quorum: Option<Box<QuorumOrders>>,
     /// The number of the workload's jobs that have completed.
     completed: usize,
@@ -64,6 +69,7 @@ pub(crate) struct Watched {
     is_ready: bool,
     /// Whether a poll has ended while they were ready. A primary's mover lists its older copies from then on.
     has_answered_ready: bool,
+    start: Start,
     failures: u32,
     refuses_writes: bool,
     /// Whether the database needs no barrier of its former role any more.
@@ -107,6 +113,7 @@ impl Target {
             namespace: verified.consent().namespace.clone(),
             selector: labels.join(","),
             max_loss: spec.data.as_ref()?.max_loss(),
+            consistency: spec.data.as_ref()?.consistency,
             quorum: placement.orders.quorum.clone(),
             completed: placement.completed.len(),
             has_barrier: false,
@@ -144,6 +151,7 @@ impl Watched {
             polled_results: 0,
             is_ready: true,
             has_answered_ready: false,
+            start: Start::default(),
             failures: 0,
             refuses_writes: false,
             has_taken_role: false,
@@ -251,10 +259,7 @@ impl Watched {
         match self.target.role {
             // The fence has ended its database.
             Role::Diverged => self.refuses_writes = true,
-            Role::Primary if !self.is_ready => {
-                let remedy = "if it has lost its data, start a copy with `kubectl hanse promote`";
-                self.copy.problem = Some(format!("{error}; {remedy}"));
-            }
+            Role::Primary if !self.is_ready => self.copy.problem = Some(error),
             Role::Follower { .. } if self.age.is_some() || self.copy.is_busy => {
                 (self.copy.problem, self.copy.is_busy) = (Some(error), false);
             }
@@ -269,7 +274,11 @@ impl Watched {
 
     fn note_sample(&mut self, sample: Sample, began: Instant) {
         self.refuses_writes = sample.is_writable == Some(false);
-        self.copy.problem = sample.problem;
+        // Some `Live` copies of a busy application are incomplete. The last whole copy protects it while that copy is recent.
+        let is_bridged = sample.is_busy
+            && self.target.consistency == Consistency::Live
+            && sample.age.is_some_and(|age| age <= self.target.max_loss);
+        self.copy.problem = sample.problem.filter(|_| !is_bridged);
         // A database whose query has failed answers without its gauges.
         let has_gauges = sample.position > 0 || sample.timeline > 0;
         if has_gauges {
@@ -330,6 +339,8 @@ impl Watched {
             .is_some_and(|age| age <= self.target.max_loss);
         // The leader abandons a handover to a copy that is neither current nor busy.
         self.copy.is_busy |= !self.copy.is_current && self.is_finishing_handover(now);
+        self.copy.never_started =
+            self.target.role == Role::Primary && self.start.has_failed(now - self.since);
         let (last, at) = &self.reported;
         let state = |copy: &CopyReport| CopyReport {
             as_of_ms: copy.as_of_ms.map(|_| 0),
@@ -407,6 +418,20 @@ impl Workloads {
                 watched.copy.problem = None;
                 watched.report(Instant::now());
             }
+            Some(())
+        });
+    }
+
+    /// Notes how far the pods of a primary have come. The next poll reports a start that has failed.
+    pub(crate) fn note_start(&self, key: &WorkloadKey, is_ready: bool, has_fault: bool) {
+        self.with(key, |state| {
+            let watched = state.copy.as_mut()?;
+            let has_fault = has_fault || watched.copy.problem.is_some();
+            watched.start.note(
+                watched.since.elapsed(),
+                is_ready && !watched.refuses_writes,
+                has_fault,
+            );
             Some(())
         });
     }

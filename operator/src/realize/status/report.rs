@@ -97,6 +97,15 @@ pub(super) fn build(
     report
 }
 
+/// Whether `report` lacks replicas that were ready, or still fails, although nothing was decided or updated since the report `before`.
+pub(super) fn has_degraded(before: &PlacementReport, report: &PlacementReport) -> bool {
+    let has_lost_replicas =
+        before.phase == PlacementPhase::Ready && report.ready < before.ready && !report.rolls_out;
+    report.phase == PlacementPhase::Applied
+        && report.is_about(before.epoch, before.generation)
+        && (before.is_failing || has_lost_replicas)
+}
+
 /// The `health` of a workload that is being removed. Its pods may still run, and none counts as ready.
 pub(super) fn of_removal(epoch: Epoch) -> PlacementReport {
     PlacementReport {
@@ -106,6 +115,8 @@ pub(super) fn of_removal(epoch: Epoch) -> PlacementReport {
         ready: 0,
         runs: true,
         endpoints: None,
+        is_failing: false,
+        uncaptured: None,
         copy: None,
         rollout: None,
         rolls_out: false,
@@ -124,6 +135,7 @@ fn add_outcome(report: &mut PlacementReport, outcome: Outcome<'_>) {
         } => {
             findings.explain(report);
             if let Some(trouble) = pod_trouble {
+                report.is_failing = true;
                 report.message = bounded(&format!("{}; {trouble}", report.message));
             }
             for warning in warnings.iter().chain(&findings.lingering) {
@@ -237,6 +249,28 @@ mod tests {
                 ..surroundings
             },
         )
+    }
+
+    #[test]
+    fn only_replicas_that_stop_without_an_update_are_a_fault() {
+        let ready = report(&["192.0.2.1"], Surroundings::default());
+        let crashed = PlacementReport {
+            phase: PlacementPhase::Applied,
+            ready: 1,
+            ..ready.clone()
+        };
+        let updated = PlacementReport {
+            rolls_out: true,
+            ..crashed.clone()
+        };
+        let moved = PlacementReport {
+            epoch: Epoch(2),
+            ..crashed.clone()
+        };
+        assert_eq!(
+            [crashed, updated, moved].map(|next| has_degraded(&ready, &next)),
+            [true, false, false]
+        );
     }
 
     #[test]

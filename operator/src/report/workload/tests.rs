@@ -1,3 +1,5 @@
+mod remedies;
+
 use std::{collections::BTreeSet, sync::Arc};
 
 use hanse_core::{
@@ -26,6 +28,8 @@ fn workload(hosts: &[Host], diagnosis: Diagnosis) -> OwnedWorkload {
             ready,
             runs: true,
             endpoints: None,
+            is_failing: false,
+            uncaptured: None,
             copy: None,
             rollout: None,
             rolls_out: false,
@@ -100,7 +104,7 @@ fn a_workload_with_a_claim_is_not_protected() {
         .push(claim.try_into().unwrap());
     assert_eq!(
         condition_text(&status_of(&owned, None, true), PROTECTED),
-        "False NoCopy: its claims have no copy, so it starts with empty volumes in another member: set `spec.data`, or let the application replicate"
+        "False NoCopy: its claims have no copy, so it starts with empty volumes in another member: give each part with data a workload of its own, with one writer and a data driver"
     );
 }
 

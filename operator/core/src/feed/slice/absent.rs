@@ -89,6 +89,8 @@ mod tests {
                 ready,
                 runs: true,
                 endpoints: None,
+                is_failing: false,
+                uncaptured: None,
                 copy: None,
                 rollout: None,
                 rolls_out: false,

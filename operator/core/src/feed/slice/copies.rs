@@ -178,7 +178,7 @@ impl OwnedWorkload {
         followers.sort_by_key(|(_, host)| !(host.lease_held && host.host.is_well()));
         for (name, host) in followers {
             match host.objection(name) {
-                None if self.has_diverged(name) => {}
+                _ if self.has_diverged(name) => {}
                 None => current.push(name),
                 objection => first_objection = first_objection.or(objection),
             }

@@ -9,7 +9,6 @@ use crate::{
     id::{MemberName, WorkloadKey},
     level::Level,
     rollout::{Drill, MAX_DRILL_SECONDS, Verdict},
-    workload::Manifest,
 };
 
 impl State {
@@ -77,11 +76,9 @@ impl State {
         {
             moving.insert(staying.swap_remove(index).0.clone());
         }
-        let is_database =
-            |manifest: &Manifest| manifest.group_kind().is("postgresql.cnpg.io", "Cluster");
         let is_uncopied = |row: &Workload| {
             row.spec.data.is_none()
-                && (row.spec.has_claims() || row.spec.manifests.iter().any(is_database))
+                && (row.spec.has_claims() || row.spec.uncopied_database().is_some())
         };
         moving
             .into_iter()

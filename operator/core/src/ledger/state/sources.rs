@@ -68,7 +68,7 @@ impl State {
             "its newest data is in {primary}: the deletion waits for `kubectl hanse promote {name} {member}`. With the annotation \
              `hanse.dev/on-delete: Orphan` it stays in {primary}, and stays held in {member}",
             primary = lineage.source,
-            name = key.name,
+            name = key.argument(),
             member = source.member
         )))
     }

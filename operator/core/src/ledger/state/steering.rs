@@ -10,7 +10,7 @@ use crate::{
 /// The longest name of a pod.
 const MAX_POD_NAME: usize = 253;
 
-const STALE: &str = "the rollout has gone on since this request was made: see `kubectl hanse rollout status`, and ask again";
+const STALE: &str = "the rollout has gone on since this request was made: see `kubectl hanse rollout status WORKLOAD`, and ask again";
 const NOT_UNDER_WAY: &str = "no rollout is under way";
 
 impl State {
@@ -84,7 +84,7 @@ impl State {
         }
         if self.placements.get(key, member).is_none() && self.prepared.get(key, member).is_none() {
             return Err(Rejection::invalid(format!(
-                "'{member}' is no host of the workload: see `kubectl hanse pods`"
+                "'{member}' is no host of the workload: see `kubectl hanse pods WORKLOAD`"
             )));
         }
         Ok(())
@@ -114,7 +114,7 @@ fn under_way(row: &mut Workload, attempt: Epoch) -> Result<&mut Progress, Reject
     let progress = unsettled(row, attempt)?;
     if progress.phase == Phase::RolledBack {
         return Err(Rejection::invalid(
-            "the revision was rolled back: `kubectl hanse rollout retry` begins again",
+            "the revision was rolled back: `kubectl hanse rollout retry WORKLOAD` begins again",
         ));
     }
     Ok(progress)
@@ -154,7 +154,7 @@ fn undo_target(rollout: &Rollout, asked: Option<u32>) -> Result<u32, Rejection> 
         None => *revision < progress.stable,
     });
     found.ok_or_else(|| Rejection::NotFound {
-        what: "earlier revision: see `kubectl hanse rollout history`".to_owned(),
+        what: "earlier revision: see `kubectl hanse rollout history WORKLOAD`".to_owned(),
     })
 }
 

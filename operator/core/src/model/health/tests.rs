@@ -418,6 +418,8 @@ fn a_placement_is_as_good_as_its_worst_object() {
         ready,
         runs,
         endpoints: None,
+        is_failing: false,
+        uncaptured: None,
         copy: None,
         rollout: None,
         rolls_out: false,

@@ -8,7 +8,7 @@ use crate::{
     exported::{claim_stems, is_claim_of, leave_out, maker, remove_empty},
     health::{self, Health},
     json::Json,
-    workload::{GroupKind, ManifestId, Source, references},
+    workload::{GroupKind, Manifest, ManifestId, Source, references},
 };
 
 /// The group, the version and the kind of the objects that a source may have.
@@ -63,6 +63,26 @@ impl Capture {
         let (name, _) =
             secrets.find(|(name, uid)| earlier.get(*name).is_some_and(|known| known != *uid))?;
         Some(name)
+    }
+
+    /// Whether the Secret `name` has every value that it has among the `earlier` manifests.
+    #[must_use]
+    pub fn keeps_values(&self, name: &str, earlier: &[Manifest]) -> bool {
+        let earlier = earlier
+            .iter()
+            .find(|manifest| manifest.kind == "Secret" && manifest.name == name);
+        let current = self
+            .secrets
+            .iter()
+            .find(|secret| secret["metadata"]["name"] == name);
+        earlier.zip(current).is_some_and(|(earlier, current)| {
+            let values = Value::from(&earlier.object()["data"]);
+            values
+                .as_object()
+                .into_iter()
+                .flatten()
+                .all(|(key, value)| current["data"][key] == *value)
+        })
     }
 }
 

@@ -143,6 +143,15 @@ impl WorkloadSpec {
     pub fn has_claims(&self) -> bool {
         self.manifests.iter().any(Manifest::has_claims)
     }
+
+    /// A database among its manifests that its data driver does not copy.
+    #[must_use]
+    pub fn uncopied_database(&self) -> Option<&Manifest> {
+        let mut manifests = self.manifests.iter();
+        manifests.find(|manifest| {
+            manifest.group_kind().is("postgresql.cnpg.io", "Cluster") && !self.is_driven(manifest)
+        })
+    }
 }
 
 impl Manifest {

@@ -231,7 +231,8 @@ fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) 
     };
     if let Some(obstacle) = obstacle {
         let waits = format!(
-            "{chosen} is to replace {source}, but {obstacle}: let it take over, or choose another copy with `kubectl hanse promote`"
+            "{chosen} is to replace {source}, but {obstacle}: let it take over, or promote another copy from `kubectl hanse copies {}`",
+            context.key.argument()
         );
         return (DesiredShares::new(), Some(waits));
     }

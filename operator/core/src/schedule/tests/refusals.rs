@@ -42,6 +42,8 @@ impl Hosts {
                 ready: u32::from(!refuses),
                 runs: !refuses || self.still_runs,
                 endpoints: None,
+                is_failing: false,
+                uncaptured: None,
                 copy: None,
                 rollout: None,
                 rolls_out: false,

@@ -15,21 +15,39 @@ use serde_json::{Value, json};
 use crate::cluster::{CallError, allows_sources, bounded, optional};
 
 /// The most objects of one kind that a label selector may match.
-const MAX_LISTED: u32 = 500;
+pub(super) const MAX_LISTED: u32 = 500;
 
 /// The reason why a source is not captured.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Obstacle {
     pub(super) cause: String,
-    pub(super) is_empty: bool,
+    pub(super) kind: Kind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// The source has no object with pods.
+    Empty,
+    /// A person has to act.
+    Stopped,
+    /// A new version is on its way.
+    Upgrading,
+    /// The captured version is not ready.
+    Unready,
+}
+
+impl Kind {
+    pub(super) fn because(self, cause: &str) -> Obstacle {
+        Obstacle {
+            cause: cause.to_owned(),
+            kind: self,
+        }
+    }
 }
 
 impl Obstacle {
     pub(super) fn new(cause: &str) -> Self {
-        Self {
-            cause: cause.to_owned(),
-            is_empty: false,
-        }
+        Kind::Stopped.because(cause)
     }
 }
 
@@ -52,7 +70,7 @@ pub(super) async fn read_selection(
     if let Some(release) = &source.helm_release
         && is_pending(client, namespace, release).await?
     {
-        return Err(Obstacle::new("Helm has not finished its last operation"));
+        return Err(Kind::Upgrading.because("Helm has not finished its last operation"));
     }
     let mut selection = Selection::default();
     for (group, version, kind) in KINDS {
@@ -81,10 +99,7 @@ pub(super) async fn read_selection(
             .for_each(|object| selection.add(object));
     }
     if !selection.runs() {
-        return Err(Obstacle {
-            cause: "it has no Deployment, StatefulSet or DaemonSet".to_owned(),
-            is_empty: true,
-        });
+        return Err(Kind::Empty.because("it has no Deployment, StatefulSet or DaemonSet"));
     }
     for id in selection.missing() {
         let (api, resource) = api_of(client, namespace, ("", "v1", &id.group_kind.kind));
@@ -118,7 +133,7 @@ fn api_of(
 }
 
 /// The items of a list have no kind.
-fn typed(resource: &ApiResource, object: &DynamicObject) -> Value {
+pub(super) fn typed(resource: &ApiResource, object: &DynamicObject) -> Value {
     let mut object = json!(object);
     object["apiVersion"] = json!(resource.api_version);
     object["kind"] = json!(resource.kind);

@@ -12,6 +12,7 @@ fn target(driver: DataDriver, role: Role) -> Target {
         max_loss: Duration::from_secs(30),
         quorum: None,
         completed: 0,
+        consistency: Consistency::Live,
         has_barrier: false,
     }
 }
@@ -152,4 +153,17 @@ async fn a_primary_that_is_down_does_not_count_as_waiting_for_a_follower() {
     watched.is_ready = false;
     assert!(poll(&mut watched, 2, waiting).commits_wait);
     assert!(!poll(&mut watched, 4, probe.read("cnpg_collector_up 0\n")).commits_wait);
+}
+
+#[tokio::test]
+async fn a_busy_file_is_a_problem_only_once_the_last_whole_copy_is_too_old() {
+    let mut watched = follower(DataDriver::Volumes, None);
+    let problem = Some("the copy lacks the log".to_owned());
+    let busy = |age| Sample {
+        is_busy: true,
+        problem: problem.clone(),
+        ..aged(age)
+    };
+    assert_eq!(poll(&mut watched, 2, busy(29)).problem, None);
+    assert_eq!(poll(&mut watched, 4, busy(31)).problem, problem);
 }

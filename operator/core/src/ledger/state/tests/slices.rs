@@ -91,6 +91,8 @@ fn report(epoch: Epoch, generation: Generation, ready: u32) -> Arc<PlacementRepo
         ready,
         runs: true,
         endpoints: None,
+        is_failing: false,
+        uncaptured: None,
         copy: None,
         rollout: None,
         rolls_out: false,

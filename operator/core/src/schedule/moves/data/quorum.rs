@@ -78,8 +78,9 @@ fn obstacle(context: &WorkloadContext<'_>, source: &MemberName, quorum: &Quorum)
     if quorum.is_sealed && absent.is_empty() {
         return format!(
             "{source} is lost: waiting until the databases in {} report their last position; \
-             if a database is down for good, start a copy with `kubectl hanse promote`",
-            list(&awaited)
+             if a database is down for good, promote a copy from `kubectl hanse copies {}`",
+            list(&awaited),
+            context.key.argument()
         );
     }
     let after_ms = successors(context)

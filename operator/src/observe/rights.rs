@@ -47,7 +47,7 @@ struct Published {
 }
 
 /// Publishes until it is dropped. `crds` counts the changes of CRDs.
-pub(in crate::observe) async fn run(client: &Client, uplink: &Uplink, crds: watch::Receiver<u64>) {
+pub(super) async fn run(client: &Client, uplink: &Uplink, crds: watch::Receiver<u64>) {
     let mut slices = uplink.slice();
     let mut published = None;
     let mut failures = Failures::default();
@@ -143,6 +143,21 @@ async fn forbidden_kinds(
     Ok(forbidden)
 }
 
+/// The namespaced kinds that RBAC lets this operator list.
+pub(super) async fn listable_kinds(client: &Client) -> Result<Vec<ApiResource>, CallError> {
+    let rules = own_rules(client).await?.resource_rules;
+    let discovery = bounded(Discovery::new(client.clone()).run_aggregated()).await?;
+    let resources = discovery
+        .groups()
+        .flat_map(ApiGroup::resources_by_stability);
+    let listable = resources.filter(|(resource, capabilities)| {
+        capabilities.scope == Scope::Namespaced
+            && capabilities.supports_operation(verbs::LIST)
+            && rules.iter().any(|rule| allows(rule, resource, verbs::LIST))
+    });
+    Ok(listable.map(|(resource, _)| resource).collect())
+}
+
 async fn is_allowed(
     client: &Client,
     rules: &SubjectRulesReviewStatus,
@@ -164,7 +179,7 @@ async fn is_allowed(
 }
 
 /// Whether this operator has a right in the whole cluster.
-pub(in crate::observe) async fn may(
+pub(super) async fn may(
     client: &Client,
     verb: &str,
     group: &str,
