@@ -63,7 +63,7 @@ pub const DELETED_ELSEWHERE: &str = "DeletedElsewhere";
 pub const SOURCE_UPGRADING: &str = "SourceUpgrading";
 /// The reason of [`PROTECTED`] while no version of a source can be captured.
 pub const SOURCE_NOT_CAPTURED: &str = "SourceNotCaptured";
-/// The reason of [`PROTECTED`] while some objects of an application, or their data, exist in one member alone.
+/// The reason of [`PROTECTED`] while some objects of an application exist in its source alone.
 pub const LEFT_BEHIND: &str = "LeftBehind";
 /// The reason of [`PROGRESSING`] after a fault or a loss, as opposed to an edit or a planned move.
 pub const RECOVERING: &str = "Recovering";

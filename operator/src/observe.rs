@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`workloads`] | keeps this owner's `FederatedWorkload`s and the ledger equal: `PutWorkload`, `RemoveWorkload`, `ShareKey` |
 //! | [`member`] | publishes this member's description, grants, kinds and capacity |
+//! | [`rights`] | publishes the kinds that RBAC forbids this operator: `PublishForbiddenKinds` |
 //! | [`rejoins`] | has diverged copies of data follow again: `DecideData` |
 //! | [`standards`] | publishes this cluster's vote for the federation's rules and its quotas, and writes their status |
 //! | [`usage`] | meters the guests: `ReportUsage` |

@@ -35,7 +35,7 @@ function headline(snapshot) {
     lost > 0 && `${count(lost, "member")} ${lost === 1 ? "is" : "are"} lost.`,
     safety === "AtRisk" && "All workloads run, but one more loss could stop some.",
     safety === "Safe" && (store.sorted.length > 0 ? "All workloads run, and survive the loss of any one member." : "The quorum survives the loss of any one member."),
-    unprotected > 0 && `A failover would lose data of ${count(unprotected, "workload")}.`,
+    unprotected > 0 && `A failover would lose data or objects of ${count(unprotected, "workload")}.`,
   ];
   return verdict(safety, h("h1", {}, SAFETY_LABELS[safety]), facts.filter(Boolean).join(" ") || "The reasons are below.");
 }

@@ -77,6 +77,14 @@ pub(crate) async fn run(
     let probes = Probes::begin(&workload.spec, drill.resolver)
         .await
         .map_err(|why| workload.refusal(&why))?;
+    for lack in workload
+        .status
+        .conditions
+        .iter()
+        .filter(|row| row.reason == LEFT_BEHIND)
+    {
+        streams.explain(&format!("warning: {}\n", clean(&lack.message)))?;
+    }
     let run = Run {
         workload: &workload,
         member: &member,

@@ -168,6 +168,12 @@ impl Follower {
         self.store.state().listed()
     }
 
+    /// Whether the restored copy has a gap that the stop of the application would not close.
+    pub(crate) fn lacks_unreadable_file(&self) -> bool {
+        let gaps = self.store.state().gaps;
+        !gaps.is_empty() && !gaps.is_busy
+    }
+
     /// The moment before which the volumes have all writes, if they hold a copy.
     #[must_use]
     pub fn as_of(&self) -> Option<SystemTime> {

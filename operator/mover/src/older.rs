@@ -87,8 +87,12 @@ fn take_one(left: &mut usize) -> bool {
 }
 
 /// Drops the oldest copy that may give way to a new copy. The copies of the schedule go first.
-pub(crate) fn give_way(older: &mut Vec<Older>) {
-    let oldest = |reason| older.iter().position(|copy| copy.listed.reason == reason);
+pub(crate) fn give_way(older: &mut Vec<Older>, needed: Option<Id>) {
+    let oldest = |reason| {
+        older
+            .iter()
+            .position(|copy| copy.listed.reason == reason && Some(copy.snapshot) != needed)
+    };
     if let Some(index) = oldest(Reason::Schedule).or_else(|| oldest(Reason::BeforeRemoval)) {
         older.remove(index);
     }

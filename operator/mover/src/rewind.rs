@@ -8,6 +8,7 @@ use crate::{
     Paths, apply,
     identity::Content,
     older::{self, Listed, Older, Reason, Retention, seconds},
+    problem::{self, Cause},
     scan::Scan,
     store::{Store, archive},
     upkeep, validation, volume,
@@ -120,8 +121,13 @@ pub(crate) fn rewind(paths: &Paths, order: Rewind) -> Result<()> {
         .context("the store no longer has the copy to rewind to")
         .context(NOT_REWOUND)?;
     let outline = validation::validate(&store.indexed()?, copy.snapshot, &paths.volumes, true)?;
-    if state.ahead {
-        save_volumes(&mut store, &paths.volumes, order.epoch).context(NOT_REWOUND)?;
+    if state.ahead
+        && let Err(error) = save_volumes(&mut store, &paths.volumes, order.epoch)
+    {
+        if problem::cause(&error) == Some(Cause::StoreFull) {
+            upkeep::make_room(&mut store, Some(copy.snapshot))?;
+        }
+        return Err(error.context(NOT_REWOUND));
     }
     store.update(|state| {
         let current = state.outgoing(outline.files);

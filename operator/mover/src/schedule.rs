@@ -126,7 +126,8 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
             status.age = as_of.map(Age::since);
         }
         status.older = follower.older();
-        status.is_busy = error.is_some_and(lacks_a_moment) || gaps.is_some_and(|gaps| gaps.is_busy);
+        status.is_busy = error.is_some_and(lacks_a_moment)
+            || gaps.is_some_and(|gaps| gaps.is_busy) && !follower.lacks_unreadable_file();
         status.has_diverged = match error.and_then(problem::cause) {
             Some(Cause::OtherDataset) => true,
             // Without an offer, the last answer holds.

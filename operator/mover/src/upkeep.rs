@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use anyhow::Result;
-use rustic_core::{FileType, LimitOption, PruneOptions, RepairIndexOptions, repofile::IndexFile};
+use rustic_core::{
+    FileType, Id, LimitOption, PruneOptions, RepairIndexOptions, repofile::IndexFile,
+};
 
 use crate::{
     backend::Files,
@@ -41,7 +43,7 @@ pub(crate) fn after_failure(store: &mut Store, cause: Option<Cause>) -> Result<(
         Some(Cause::Unreachable | Cause::NoSecret | Cause::WrongSecret | Cause::OtherDataset) => {
             return Ok(());
         }
-        Some(Cause::StoreFull) => return make_room(store),
+        Some(Cause::StoreFull) => return make_room(store, None),
         Some(Cause::Damaged) => remove_damaged_files(store)?,
         // The packs of an unfinished transfer enter the index, so that the next transfer does not send their blobs again.
         Some(Cause::Interrupted | Cause::PrimaryFailed) => rebuild_index(store)?,
@@ -55,8 +57,9 @@ pub(crate) fn after_failure(store: &mut Store, cause: Option<Cause>) -> Result<(
     Ok(())
 }
 
-/// Removes the rest of the failed transfer, and the incomplete copy or one older copy. The first prune leaves room to write the state.
-fn make_room(store: &mut Store) -> Result<()> {
+/// Removes the rest of the failed transfer, and the incomplete copy or one older copy that is not `needed`.
+/// The first prune leaves room to write the state.
+pub(crate) fn make_room(store: &mut Store, needed: Option<Id>) -> Result<()> {
     forget(store)?;
     prune(store, 0)?;
     let state = store.state();
@@ -65,7 +68,7 @@ fn make_room(store: &mut Store) -> Result<()> {
     }
     store.update(|state| {
         if state.incomplete.take().is_none() {
-            older::give_way(&mut state.older);
+            older::give_way(&mut state.older, needed);
         }
     })?;
     forget(store)?;

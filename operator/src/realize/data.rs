@@ -11,6 +11,7 @@ mod mover;
 mod polls;
 mod saves;
 mod snapshots;
+mod start;
 
 use hanse_core::id::WorkloadKey;
 

@@ -176,6 +176,13 @@ impl Rounds<'_> {
             warn!(workload = %key, %error, "cannot restart a pod");
             return Next::Retry;
         }
+        if placement.role == Some(Role::Primary)
+            && Box::pin(self.copies.remember_start(key, placement.epoch))
+                .await
+                .is_err()
+        {
+            return Next::Retry;
+        }
         if let Some(wait) = source_due {
             return Next::After(wait);
         }

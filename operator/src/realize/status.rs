@@ -29,7 +29,7 @@ use super::{
     objects::{
         autoscalers::Autoscalers, inventories::Inventories, live::Live, pod_lists::PodLists,
     },
-    state::Workloads,
+    state::{Workloads, copy::start::Pods},
 };
 use crate::{cluster::Cluster, replicate::witness::OwnMember as _};
 
@@ -66,8 +66,15 @@ impl Reporter<'_> {
         } else {
             self.check_pods(key, is_ready).await
         };
-        let has_fault = pods.trouble.is_some() || health.phase == PlacementPhase::Failed;
-        self.workloads.note_start(key, is_ready, has_fault);
+        health.is_failing = pods.condition == Pods::Failing;
+        self.workloads.note_start(
+            key,
+            if is_ready {
+                Pods::Ready
+            } else {
+                pods.condition
+            },
+        );
         let warnings = [self.old_claims(key), warnings].concat();
         self.publish(
             key,

@@ -3,13 +3,14 @@
 use hanse_core::{
     data::CopyReport,
     id::{MemberName, WorkloadKey},
+    level::Level,
     reason::Reason,
     slice::{HostStanding, OwnedWorkload, Slice, Unprotected},
     workload::{Consistency, DataDriver, DataRules},
 };
 use hanse_crds::{
     CopyState, CopyStatus, DataStatus, Exclusion, OlderCopy,
-    condition::{LEFT_BEHIND, PROTECTED, READY},
+    condition::{PROTECTED, READY},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
@@ -46,7 +47,11 @@ pub(super) fn status(
             method => format!("{method:?}"),
         },
         copies: copies.take(MAX_COPIES).collect(),
-        older: owned.source_copy().map(older_copies).unwrap_or_default(),
+        older: owned
+            .source_copy()
+            .filter(|_| slice.federation.level >= Level::OWN_REWINDS)
+            .map(older_copies)
+            .unwrap_or_default(),
     })
 }
 
@@ -165,13 +170,21 @@ fn remedy_for_failure(
             remedies::promote_a_follower(key, owned)?
         ));
     }
-    let (rules, copy) = (owned.spec.data.as_ref()?, owned.hosts.get(member)?.copy()?);
-    copy.is_busy
+    let (rules, copy) = (
+        owned.spec.data.as_ref()?,
+        owned
+            .hosts
+            .get(member)
+            .filter(|host| host.lease_held)?
+            .copy()?,
+    );
+    (copy.is_busy && copy.problem.is_some())
         .then(|| remedies::for_consistency(key, &owned.spec, rules).to_owned())
 }
 
 /// The reason and the message of `Stalled` for a successor that has never become ready. A job may wait in a queue for any time.
 pub(super) fn failed_start(
+    slice: &Slice,
     key: &WorkloadKey,
     owned: &OwnedWorkload,
 ) -> Option<(&'static str, String)> {
@@ -188,7 +201,7 @@ pub(super) fn failed_start(
         return None;
     }
     let (remedy, cause) = (
-        remedies::for_failed_start(key, owned, reason),
+        remedies::for_failed_start(key, owned, reason, slice.federation.level),
         &host.report.as_ref()?.message,
     );
     Some((
@@ -220,7 +233,7 @@ fn with_current_copies(
         let message = format!(
             "the data of {database} has no copy: move it into a workload of its own, with the driver 'CloudNativePG'"
         );
-        return Finding::new(PROTECTED, false, LEFT_BEHIND, message);
+        return Finding::new(PROTECTED, false, "NoCopy", message);
     }
     let members: Vec<_> = members.iter().map(|name| name.as_str()).collect();
     let (members, most) = (members.join(", "), rules.max_loss().as_secs());

@@ -3,6 +3,7 @@
 use hanse_core::{
     data::KeptFor,
     id::{MemberName, WorkloadKey},
+    level::Level,
     reason::Reason,
     slice::OwnedWorkload,
     workload::{Consistency, DataDriver, DataRules, Mode, WorkloadSpec},
@@ -75,7 +76,7 @@ pub(super) fn for_divergence(
 ) -> String {
     let workload = key.argument();
     let promote = format!("`kubectl hanse promote {workload} {member}` starts them");
-    if !owned.has_sound_primary() {
+    if !owned.has_proven_primary() {
         format!("it keeps the writes that the primary lacks; {promote}")
     } else if owned.rejoins(member) {
         "it cannot continue, and follows again by itself once its member is up".to_owned()
@@ -106,6 +107,7 @@ pub(super) fn for_failed_start(
     key: &WorkloadKey,
     owned: &OwnedWorkload,
     reason: &Reason,
+    level: Level,
 ) -> String {
     let workload = key.argument();
     let otherwise = || {
@@ -117,11 +119,15 @@ pub(super) fn for_failed_start(
     };
     if owned.has_diverged(member) && owned.hosts.get(member).is_some_and(|host| host.lease_held) {
         return format!(
-            "`kubectl hanse promote {workload} {member}` returns to the data that {member} had when it stopped"
+            "`kubectl hanse promote {workload} {member}` returns to the data that {member} had when it stopped, without any later write"
         );
     }
     // The reported time of the promoted copy may be a second off its time in the store.
-    let older = owned.source_copy().into_iter().flat_map(|copy| &copy.older);
+    let older = owned
+        .source_copy()
+        .filter(|_| level >= Level::OWN_REWINDS)
+        .into_iter()
+        .flat_map(|copy| &copy.older);
     let before = older.filter(|copy| {
         copy.reason != KeptFor::Replaced
             && after_ms.is_none_or(|after_ms| copy.as_of.saturating_add(1) < after_ms / 1_000)
@@ -130,7 +136,9 @@ pub(super) fn for_failed_start(
         .filter_map(|copy| Timestamp::from_second(count(copy.as_of)).ok())
         .max()
     {
-        Some(time) => format!("`kubectl hanse rewind {workload} --to {time}` starts an older copy"),
+        Some(time) => format!(
+            "`kubectl hanse rewind {workload} --to {time}` starts an older copy, without any later write"
+        ),
         None => otherwise(),
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn protection(owned: &OwnedWorkload, problem: Option<&Problem>) -> Op
         Uncaptured::Stopped(cause) => Some(older(SOURCE_NOT_CAPTURED, cause)),
         Uncaptured::LeftBehind(objects) => {
             let message = format!(
-                "these objects stay in {member} alone: {objects}; move them into a workload of their own"
+                "these objects stay in {member} alone: {objects}; take them out of the release or the selection, and put them into a workload of their own"
             );
             Some(Finding::new(PROTECTED, false, LEFT_BEHIND, message))
         }

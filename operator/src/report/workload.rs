@@ -359,7 +359,7 @@ fn findings(
         scaled_by: owned.hosts.values().find_map(|it| Some(scaled(it)?.1)),
         desired: status.desired,
         ready: status.ready,
-        failed_start: data::failed_start(question.key, owned),
+        failed_start: data::failed_start(slice, question.key, owned),
     });
     let of_data = data::protection(question.key, owned, &status.excluded);
     findings.extend(Finding::worse(

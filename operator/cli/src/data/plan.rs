@@ -60,7 +60,7 @@ fn lacking_objects(status: &FederatedWorkloadStatus) -> Option<String> {
         .conditions
         .iter()
         .find(|row| row.type_ == PROTECTED)?;
-    [SOURCE_UPGRADING, SOURCE_NOT_CAPTURED, LEFT_BEHIND]
+    ["NoCopy", SOURCE_UPGRADING, SOURCE_NOT_CAPTURED, LEFT_BEHIND]
         .contains(&&*protected.reason)
         .then(|| clean(&protected.message))
 }
@@ -123,10 +123,11 @@ pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<
                 member: name(member)?,
             },
             consequence: format!(
-                "{primary} stops, and {member} starts once it has the last writes. No write is lost.{}",
-                lacking_objects(status)
-                    .map(|lack| format!(" But {lack}"))
-                    .unwrap_or_default()
+                "{primary} stops, and {member} starts once it has the last writes. {}",
+                lacking_objects(status).map_or_else(
+                    || "Nothing is lost.".to_owned(),
+                    |lack| format!("But {lack}.")
+                )
             ),
             primary,
         });

@@ -284,7 +284,7 @@ fn survival(row: &WorkloadRow) -> Cell {
         }
     };
     let data = if row.protected == Some(false) {
-        ", without its data"
+        ", unprotected"
     } else {
         ""
     };
@@ -455,7 +455,7 @@ mod tests {
             workloads: vec![web],
         });
         assert_eq!(shown.lines().next(), Some("AT RISK"));
-        assert!(shown.contains("Owner, without its data"), "{shown}");
+        assert!(shown.contains("Owner, unprotected"), "{shown}");
     }
 
     #[test]

@@ -138,7 +138,7 @@ impl Level {
     pub const STANDARDS: Self = Self(4);
 
     /// A primary may rewind to an older copy in its own store.
-    pub(crate) const OWN_REWINDS: Self = Self(5);
+    pub const OWN_REWINDS: Self = Self(5);
 
     /// A drill ends with its return, and the ledger keeps its result.
     pub const DRILL_RESULTS: Self = Self(5);

@@ -178,6 +178,9 @@ pub struct CopyReport {
     /// Whether the commits of this primary wait, because no follower of its synchronous set is connected.
     #[serde(skip_serializing_if = "is_default")]
     pub commits_wait: bool,
+    /// Whether this primary has not yet stayed ready for half a minute.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_unproven: bool,
     /// Whether this primary has not become ready since it got its role, although it has had the time.
     #[serde(skip_serializing_if = "is_default")]
     pub never_started: bool,

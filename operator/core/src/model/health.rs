@@ -27,7 +27,7 @@ mod stuck;
 mod tests;
 
 pub use kinds::is_starting_job;
-pub use pods::{labels_of_pods, pods_say, runs_any};
+pub use pods::{has_failing_container, labels_of_pods, pods_say, runs_any};
 pub use rules::Rules;
 pub use startup::{Startup, waive_progress_deadline};
 pub use stuck::{has_outdated_pods, stuck_in_database, stuck_in_set};

@@ -63,7 +63,7 @@ fn the_schedule_keeps_the_last_copy_of_each_period() {
         older::thin_out(&mut copies, retention, now);
     }
     assert_eq!(half_hours(&copies), [2, 95, 97, 99, 100, 101]);
-    older::give_way(&mut copies);
+    older::give_way(&mut copies, None);
     assert_eq!(half_hours(&copies), [2, 97, 99, 100, 101]);
     older::thin_out(&mut copies, Retention::default(), 8 * 24 * HOUR);
     assert_eq!(copies, []);

@@ -74,6 +74,9 @@ pub(crate) struct Inventory {
     /// The last request to restart a pod that was carried out, or that is older than the workload's pods here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) restarted: Option<Epoch>,
+    /// The last epoch at which this member was the primary of `spec.data` and stayed ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) worked: Option<Epoch>,
     /// The objects that another tool deploys, if this member is the workload's source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) source: Option<Box<Observed>>,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use hanse_core::{
-    health::{Startup, pods_say},
+    health::{Startup, has_failing_container, pods_say},
     workload::{ManifestId, references},
 };
 use k8s_openapi::{
@@ -67,6 +67,7 @@ struct UnreadyPod {
     labels: BTreeSet<String>,
     /// The end of the time that its startup probes allow, if it is only slow.
     starts_until: Option<Timestamp>,
+    is_failing: bool,
 }
 
 /// Whether `labels` has all labels of a selector of the form `a=b,c=d`.
@@ -167,6 +168,7 @@ impl PodList {
             self.unready.push(UnreadyPod {
                 labels: labels(),
                 starts_until,
+                is_failing: has_failing_container(&data),
             });
         }
         for used in references(&data["spec"].take().into()) {
@@ -206,6 +208,13 @@ impl PodList {
             .filter(|pod| is_selected(&pod.labels, labels))
             .peekable();
         pods.peek().is_some() && pods.all(|pod| pod.starts_until > Some(now))
+    }
+
+    /// Whether a pod with these labels has a failing container.
+    pub(crate) fn any_fails(&self, labels: &str) -> bool {
+        self.unready
+            .iter()
+            .any(|pod| pod.is_failing && is_selected(&pod.labels, labels))
     }
 
     /// A pod that refers to this object.

@@ -1,6 +1,6 @@
 //! The state of the copies of data in this member, from the metrics of their pods.
 
-mod start;
+pub(crate) mod start;
 
 use std::{net::IpAddr, time::Duration};
 
@@ -12,7 +12,7 @@ use hanse_core::{
 };
 use tokio::time::Instant;
 
-use self::start::Start;
+use self::start::{Pods, Start};
 use super::Workloads;
 use crate::realize::build::verify::Verified;
 
@@ -69,7 +69,7 @@ pub(crate) struct Watched {
     is_ready: bool,
     /// Whether a poll has ended while they were ready. A primary's mover lists its older copies from then on.
     has_answered_ready: bool,
-    start: Start,
+    pub(crate) start: Start,
     failures: u32,
     refuses_writes: bool,
     /// Whether the database needs no barrier of its former role any more.
@@ -142,6 +142,10 @@ impl Watched {
 
     fn new(target: Target) -> Self {
         let now = Instant::now();
+        let copy = CopyReport {
+            is_unproven: target.role == Role::Primary,
+            ..CopyReport::default()
+        };
         Self {
             target,
             since: now,
@@ -156,8 +160,8 @@ impl Watched {
             refuses_writes: false,
             has_taken_role: false,
             age: None,
-            copy: CopyReport::default(),
-            reported: (CopyReport::default(), now),
+            copy: copy.clone(),
+            reported: (copy, now),
             last_sample: None,
             attestation: None,
         }
@@ -167,6 +171,7 @@ impl Watched {
         let has_stopped = self.target.role == Role::Diverged && self.refuses_writes;
         let is_well = self.target.is_serving_mover()
             && self.has_answered_ready
+            && !self.copy.is_unproven
             && self.is_ready
             && self.copy.problem.is_none();
         !self.is_asked && !has_stopped && !is_well && self.due <= Instant::now()
@@ -217,8 +222,9 @@ impl Watched {
         }
         self.has_answered_ready =
             self.is_ready && !(1..FAILURES_TO_REPORT).contains(&self.failures);
-        let is_being_promoted =
-            self.target.role == Role::Primary && self.refuses_writes && self.failures == 0;
+        let is_being_promoted = self.target.role == Role::Primary
+            && self.refuses_writes
+            && self.failures < FAILURES_TO_REPORT;
         self.has_taken_role |= !is_being_promoted && polled.began > self.since + PROOF_WITHIN;
         let age = self.age_at(polled.began).map(|age| age.as_millis());
         self.copy.as_of_ms = age.map(|age| {
@@ -339,6 +345,8 @@ impl Watched {
             .is_some_and(|age| age <= self.target.max_loss);
         // The leader abandons a handover to a copy that is neither current nor busy.
         self.copy.is_busy |= !self.copy.is_current && self.is_finishing_handover(now);
+        self.start.advance(now - self.since);
+        self.copy.is_unproven = self.target.role == Role::Primary && !self.start.has_worked;
         self.copy.never_started =
             self.target.role == Role::Primary && self.start.has_failed(now - self.since);
         let (last, at) = &self.reported;
@@ -423,15 +431,16 @@ impl Workloads {
     }
 
     /// Notes how far the pods of a primary have come. The next poll reports a start that has failed.
-    pub(crate) fn note_start(&self, key: &WorkloadKey, is_ready: bool, has_fault: bool) {
+    pub(crate) fn note_start(&self, key: &WorkloadKey, pods: Pods) {
         self.with(key, |state| {
             let watched = state.copy.as_mut()?;
-            let has_fault = has_fault || watched.copy.problem.is_some();
-            watched.start.note(
-                watched.since.elapsed(),
-                is_ready && !watched.refuses_writes,
-                has_fault,
-            );
+            let pods = match pods {
+                // The mover refuses the volumes.
+                _ if watched.failures == 0 && watched.copy.problem.is_some() => Pods::Failing,
+                Pods::Ready if watched.refuses_writes => Pods::Waiting,
+                pods => pods,
+            };
+            watched.start.note(watched.since.elapsed(), pods);
             Some(())
         });
     }

@@ -78,12 +78,24 @@ impl Reporter<'_> {
         {
             report.message = bounded(&left.join("; "));
         }
+        // After the end of a hold, a Deployment shows the last denial until its next attempt.
+        if report.phase == PlacementPhase::Refused && self.has_hold(key) {
+            report.phase = PlacementPhase::Applied;
+        }
         if self.is_uninstalled(key) {
             report.desired = Some(0);
             "the source is empty; install the application again, or delete the workload"
                 .clone_into(&mut report.message);
         }
         report
+    }
+
+    fn has_hold(&self, key: &WorkloadKey) -> bool {
+        let inventories = self.inventories.lock();
+        let source = inventories
+            .get(key)
+            .and_then(|inventory| inventory.source.as_ref());
+        source.is_some_and(|source| source.hold.is_some())
     }
 
     /// Whether this member is the workload's source, and has no object with pods any more.

@@ -10,7 +10,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{Reporter, findings::ASK_AFTER};
-use crate::realize::objects::id::ObjectId;
+use crate::realize::{objects::id::ObjectId, state::copy::start::Pods};
 
 /// The most objects of a workload whose pods are asked in one round.
 const OBJECTS: usize = 3;
@@ -20,6 +20,7 @@ const OBJECTS: usize = 3;
 pub(super) struct PodCheck {
     /// Why a pod does not start.
     pub(super) trouble: Option<String>,
+    pub(super) condition: Pods,
     /// Whether another round is needed although no watched object changes.
     pub(super) is_due_again: bool,
 }
@@ -40,14 +41,14 @@ impl Reporter<'_> {
         let since = self
             .workloads
             .update(key, |state| *state.unready_since.get_or_insert(now));
-        let trouble = if now.duration_since(since) >= ASK_AFTER {
-            self.trouble_of(&unready).await
+        let check = if now.duration_since(since) >= ASK_AFTER {
+            self.ask_pods_of(&unready).await
         } else {
             None
         };
         PodCheck {
-            trouble,
             is_due_again: true,
+            ..check.unwrap_or_default()
         }
     }
 
@@ -87,8 +88,8 @@ impl Reporter<'_> {
             .collect()
     }
 
-    /// The first reason that the pods of these objects give.
-    async fn trouble_of(&self, objects: &[Value]) -> Option<String> {
+    /// The condition of the pods of these objects, and the first reason that they give.
+    async fn ask_pods_of(&self, objects: &[Value]) -> Option<PodCheck> {
         let pods = self
             .pods
             .of(
@@ -96,11 +97,28 @@ impl Reporter<'_> {
                 objects.first()?["metadata"]["namespace"].as_str()?,
             )
             .await?;
-        objects.iter().find_map(|object| {
+        let trouble = objects.iter().find_map(|object| {
             pods.trouble(
                 &labels_of_pods(object)?,
                 object["metadata"]["uid"].as_str()?,
             )
+        });
+        let selectors: Vec<_> = objects.iter().filter_map(labels_of_pods).collect();
+        let now = self.cluster.clock.now().0;
+        let condition = if selectors.iter().any(|labels| pods.any_fails(labels)) {
+            Pods::Failing
+        } else if selectors
+            .iter()
+            .any(|labels| pods.are_starting(labels, now))
+        {
+            Pods::Starting
+        } else {
+            Pods::Waiting
+        };
+        Some(PodCheck {
+            trouble,
+            condition,
+            is_due_again: true,
         })
     }
 }

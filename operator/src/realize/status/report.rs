@@ -135,7 +135,6 @@ fn add_outcome(report: &mut PlacementReport, outcome: Outcome<'_>) {
         } => {
             findings.explain(report);
             if let Some(trouble) = pod_trouble {
-                report.is_failing = true;
                 report.message = bounded(&format!("{}; {trouble}", report.message));
             }
             for warning in warnings.iter().chain(&findings.lingering) {

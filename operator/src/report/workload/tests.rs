@@ -61,9 +61,11 @@ fn status_of(
     problem: Option<&Problem>,
     quorate: bool,
 ) -> FederatedWorkloadStatus {
+    let mut slice = slice("acme", "acme-1", 20);
+    slice.federation.level = hanse_core::level::Level::NEWEST;
     let question = Question {
         key: &"acme/shop/web".parse().unwrap(),
-        slice: &slice("acme", "acme-1", 20),
+        slice: &slice,
         owned: Some(owned),
         problem,
         generation: Some(3),

@@ -91,6 +91,13 @@ impl OwnedWorkload {
             || self.source_copy().is_some_and(|copy| copy.commits_wait)
     }
 
+    /// Whether its primary is sound, and not only ready between two crashes. A database has readiness probes, and may need a follower at once.
+    #[must_use]
+    pub fn has_proven_primary(&self) -> bool {
+        self.has_sound_primary()
+            && (self.spec.has_database() || self.source_copy().is_none_or(|copy| !copy.is_unproven))
+    }
+
     /// Whether `data.rejoin` replaces the data in this standby. Its files are saved first. A database with a quorum is not saved, so it
     /// goes only if it cannot have an acknowledged write that the primary lacks.
     #[must_use]
@@ -137,7 +144,7 @@ impl OwnedWorkload {
             .hosts
             .iter()
             .filter(|(name, host)| host.standby && host.lease_held && !self.is_saving(name, host));
-        let due = living.filter(|(name, _)| self.rejoins(name) && self.has_sound_primary());
+        let due = living.filter(|(name, _)| self.rejoins(name) && self.has_proven_primary());
         due.map(|(name, host)| (name, host.epoch))
     }
 

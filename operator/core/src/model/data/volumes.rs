@@ -126,8 +126,13 @@ fn check(spec: &WorkloadSpec) -> Result<(), String> {
     }
     if consistency(spec) == Consistency::Snapshot && claims.len() > 1 {
         return Err(format!(
-            "with `consistency: Snapshot` copies one claim, not {}, because their snapshots would be of different moments: use `Paused`",
-            claims.len()
+            "with `consistency: Snapshot` copies one claim, not {}, because their snapshots would be of different moments: use `{}`",
+            claims.len(),
+            if spec.source.is_some() {
+                "Live"
+            } else {
+                "Paused"
+            }
         ));
     }
     let is_paused = consistency(spec) == Consistency::Paused;

@@ -69,6 +69,18 @@ fn listed(labels: &Map<String, Value>) -> Option<String> {
         .map(|labels| labels.join(","))
 }
 
+/// Whether a container of this pod crashes, or cannot be pulled or created. A wait for a node or a volume usually ends by itself.
+#[must_use]
+pub fn has_failing_container(pod: &Value) -> bool {
+    let has_crashed = |container: &Value| {
+        container["restartCount"].as_u64() > Some(0)
+            && container["state"]["terminated"]["exitCode"]
+                .as_i64()
+                .is_some_and(|code| code != 0)
+    };
+    container_words(pod).is_some() || items(pod, "/status/containerStatuses").any(has_crashed)
+}
+
 /// The obstacle of these pods: a container that does not start, or else a pod without a node. `None` if they are only slow.
 #[must_use]
 pub fn pods_say(pods: &[Value]) -> Option<String> {

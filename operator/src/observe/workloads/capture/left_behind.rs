@@ -68,7 +68,10 @@ impl LeftBehind {
             .filter(|resource| resource.kind != "Secret")
         {
             let api = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, resource);
-            let listed = optional(api.list(&which)).await?;
+            let Ok(listed) = optional(api.list(&which)).await else {
+                objects.push(format!("any {}, which cannot be listed now", resource.kind));
+                continue;
+            };
             let listed = listed
                 .iter()
                 .flatten()
@@ -142,9 +145,15 @@ fn rendered_objects(record: &Secret) -> Option<Vec<Value>> {
         .ok()?;
     let release: Release = serde_json::from_slice(&text).ok()?;
     let documents = serde_yaml::Deserializer::from_str(&release.manifest);
-    documents
-        .map(|document| Value::deserialize(document).ok())
-        .collect()
+    let mut objects = Vec::new();
+    for document in documents {
+        let document = Value::deserialize(document).ok()?;
+        match document["items"].as_array() {
+            Some(items) => objects.extend_from_slice(items),
+            None => objects.push(document),
+        }
+    }
+    Some(objects)
 }
 
 fn title(object: &Value) -> String {

@@ -11,49 +11,73 @@ const WITH_FAULTS: Duration = Duration::from_mins(1);
 /// The default `progressDeadlineSeconds` of a Deployment.
 const WITHOUT_FAULTS: Duration = Duration::from_mins(10);
 
+/// The condition of a workload's pods.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Pods {
+    Ready,
+    /// A pod is within the time of its startup probe.
+    Starting,
+    /// A container crashes or cannot be created.
+    Failing,
+    #[default]
+    Waiting,
+}
+
 /// Each time counts from the moment at which the primary got its role.
 #[derive(Default)]
-pub(super) struct Start {
+pub(crate) struct Start {
+    pods: Pods,
     ready_since: Option<Duration>,
-    has_worked: bool,
-    /// Whether a pod had a fault after [`WITH_FAULTS`].
-    has_late_fault: bool,
+    last_fault: Option<Duration>,
+    pub(crate) has_worked: bool,
 }
 
 impl Start {
-    pub(super) fn note(&mut self, now: Duration, is_ready: bool, has_fault: bool) {
+    pub(super) fn advance(&mut self, now: Duration) {
         self.has_worked |= self
             .ready_since
             .is_some_and(|since| now >= since + PROVEN_AFTER);
-        self.ready_since = is_ready.then(|| self.ready_since.unwrap_or(now));
-        self.has_late_fault |= has_fault && now >= WITH_FAULTS;
+    }
+
+    pub(super) fn note(&mut self, now: Duration, pods: Pods) {
+        self.advance(now);
+        self.pods = pods;
+        self.ready_since = (pods == Pods::Ready).then(|| self.ready_since.unwrap_or(now));
+        if pods == Pods::Failing {
+            self.last_fault = Some(now);
+        }
     }
 
     pub(super) fn has_failed(&self, now: Duration) -> bool {
-        !self.has_worked
-            && self.ready_since.is_none()
-            && (self.has_late_fault || now >= WITHOUT_FAULTS)
+        // A container runs for a while between two crashes.
+        let keeps_failing = self
+            .last_fault
+            .is_some_and(|fault| fault >= WITH_FAULTS && now < fault + WITH_FAULTS);
+        let is_overdue = now >= WITHOUT_FAULTS && self.pods != Pods::Starting;
+        !self.has_worked && self.pods != Pods::Ready && (keeps_failing || is_overdue)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{Pods::*, *};
 
     #[test]
     fn only_a_primary_that_has_never_stayed_ready_has_failed_to_start() {
         for (history, expected) in [
-            (&[(10, "crashes"), (599, "starts")][..], false),
-            (&[(600, "starts")], true),
-            (&[(60, "crashes"), (61, "starts")], true),
-            (&[(5, "ready"), (7, "crashes"), (60, "crashes")], true),
-            (&[(60, "crashes"), (70, "ready")], false),
-            (&[(5, "ready"), (900, "crashes")], false),
+            (&[(10, Failing), (599, Waiting)][..], false),
+            (&[(600, Waiting)], true),
+            (&[(600, Starting)], false),
+            (&[(60, Failing), (120, Starting)], false),
+            (&[(60, Failing), (61, Waiting)], true),
+            (&[(5, Ready), (7, Failing), (60, Failing)], true),
+            (&[(60, Failing), (70, Ready)], false),
+            (&[(5, Ready), (900, Failing)], false),
         ] {
             let (mut start, mut now) = (Start::default(), Duration::ZERO);
             for &(second, state) in history {
                 now = Duration::from_secs(second);
-                start.note(now, state == "ready", state == "crashes");
+                start.note(now, state);
             }
             assert_eq!(start.has_failed(now), expected, "{history:?}");
         }

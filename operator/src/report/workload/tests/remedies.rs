@@ -151,9 +151,14 @@ fn a_successor_that_never_starts_is_stalled_with_a_command_that_keeps_the_good_c
         quoted(&owned),
         ["kubectl hanse promote shop/web b".to_owned()].into()
     );
+    let mut between_crashes = owned.clone();
+    let report = host(&mut between_crashes, "a").report.as_mut().unwrap();
+    report.phase = PlacementPhase::Ready;
+    report.copy.as_mut().unwrap().is_unproven = true;
+    assert_eq!(quoted(&between_crashes), quoted(&owned));
     host(&mut owned, "b").lease_held = false;
     assert_eq!(
         condition_text(&status_of(&owned, None, true), "Stalled"),
-        "True SuccessorNotReady: it does not become ready in a: `kubectl hanse rewind shop/web --to 1970-01-01T00:01:00Z` starts an older copy; "
+        "True SuccessorNotReady: it does not become ready in a: `kubectl hanse rewind shop/web --to 1970-01-01T00:01:00Z` starts an older copy, without any later write; "
     );
 }

@@ -1,0 +1,37 @@
+//! Stores that a primary has worked. The next operator would otherwise take a later crash for a bad copy, and advise older data.
+
+use hanse_core::id::{Epoch, WorkloadKey};
+
+use super::Copies;
+use crate::{cluster::CallError, realize::objects::inventory};
+
+impl Copies<'_> {
+    /// Makes the inventory and this process agree on whether the primary of `epoch` has worked.
+    pub(crate) async fn remember_start(
+        &self,
+        key: &WorkloadKey,
+        epoch: Epoch,
+    ) -> Result<(), CallError> {
+        let is_stored = self
+            .inventories
+            .lock()
+            .get(key)
+            .is_some_and(|known| known.worked == Some(epoch));
+        let has_worked = self.workloads.with_copy(key, epoch, |watched| {
+            watched.start.has_worked |= is_stored;
+            Some(watched.start.has_worked)
+        });
+        let known = self
+            .inventories
+            .lock()
+            .get(key)
+            .filter(|_| has_worked == Some(true) && !is_stored)
+            .cloned();
+        if let Some(mut known) = known {
+            known.worked = Some(epoch);
+            inventory::write(self.cluster, key, &known).await?;
+            self.inventories.lock().insert(key.clone(), known);
+        }
+        Ok(())
+    }
+}
