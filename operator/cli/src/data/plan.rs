@@ -49,6 +49,13 @@ fn living_copy<'a>(
     copy.ok_or_else(|| format!("{member} has no copy of its data: see `status.data.copies`"))
 }
 
+fn commits_wait(status: &FederatedWorkloadStatus) -> bool {
+    status
+        .conditions
+        .iter()
+        .any(|row| row.reason == "CommitsWait")
+}
+
 fn is_primary_ready(status: &FederatedWorkloadStatus, data: &DataStatus) -> bool {
     let mut placements = status.placements.iter();
     placements.any(|row| row.member == data.primary && row.state == PlacementState::Ready)
@@ -237,8 +244,7 @@ pub(super) fn rewind(status: &FederatedWorkloadStatus, time: Timestamp) -> Resul
 pub(super) fn resync(status: &FederatedWorkloadStatus, member: &str) -> Result<Plan, String> {
     let (data, copy) = (data(status)?, living_copy(status, member)?);
     let primary = clean(&data.primary);
-    let mut conditions = status.conditions.iter();
-    if !is_primary_ready(status, data) && conditions.all(|row| row.reason != "CommitsWait") {
+    if !is_primary_ready(status, data) && !commits_wait(status) {
         return Err(format!(
             "its primary in {primary} is not ready, so {member} may have the last good copy: wait, or start that copy with `kubectl hanse promote WORKLOAD {member}`"
         ));
@@ -310,6 +316,8 @@ impl Plan {
             DataDecision::Rewind { epoch: before, .. } if epoch(data.epoch) <= *before => {
                 return None;
             }
+            // With a quorum, a move has ended only once a follower acknowledges commits.
+            DataDecision::HandOver { .. } if commits_wait(status) => return None,
             DataDecision::HandOver { member, .. } | DataDecision::Rewind { member, .. } => {
                 Some(member)
             }

@@ -185,3 +185,16 @@ fn promote_loses_no_write_for_a_busy_file_or_an_object_that_stays_behind() {
         );
     }
 }
+
+#[test]
+fn a_handover_has_not_ended_while_commits_wait() {
+    let mut workload = workload(PlacementState::Ready, "Current");
+    testing::condition(&mut workload, "Protected", True, "Any", "");
+    let plan = plan::promote(&status(workload.clone()), "b").unwrap();
+    let moved = testing::status(&mut workload);
+    moved.data.as_mut().unwrap().primary = "b".into();
+    moved.placements[0].member = "b".into();
+    assert_eq!(plan.result(moved).unwrap(), "the primary is ready in b");
+    testing::condition(&mut workload, "Ready", False, "CommitsWait", "");
+    assert_eq!(plan.result(&status(workload)), None);
+}

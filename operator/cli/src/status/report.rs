@@ -191,7 +191,7 @@ impl WorkloadRow {
         let may_move = workload.spec.placement.mode != PlacementMode::Duplicated
             || workload.spec.source.is_some();
         let lacks_copy = protected
-            .filter(|found| found.status != ConditionStatus::True && may_move)
+            .filter(|found| found.status != ConditionStatus::True && may_move && !is_deleted)
             .map(|found| {
                 format!(
                     "is not protected ({}): {}",
