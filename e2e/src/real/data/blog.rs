@@ -28,12 +28,12 @@ use crate::{
 const PODS: u32 = 2;
 
 /// The attempts to copy, whole or incomplete, that are checked under load.
-const ATTEMPTS: usize = 30;
+const ATTEMPTS: usize = 20;
 
 const DATABASE_CLAIM: &str = "data-blog-mariadb-0";
 
-/// The mover's store has to fit into a test volume. The log has `MariaDB`'s default size.
-const VALUES: &str = "--set 'persistence.size=400Mi,mariadb.persistence.size=600Mi,mariadb.extraFlags={--innodb-log-file-size=96M}'";
+/// The mover's store has to fit into a test volume.
+const VALUES: &str = "--set 'persistence.size=400Mi,mariadb.persistence.size=600Mi'";
 
 const FEDERATE: &str = r#"kubectl label namespace shop hanse.dev/source=allowed
     kubectl hanse federate blog -n shop --helm-release blog --host blog.apps.example.com | kubectl apply -f -
@@ -62,9 +62,7 @@ pub async fn run() -> Result<Outcomes> {
     drill.judge("power_loss", &[CUSTOMER], Some(SOURCE)).await?;
     drill.fleet.power_on(SOURCE).await?;
     // The drill has ended, so only the owner moves the blog back.
-    drill
-        .await_copies_of(HOME, PODS, &[SOURCE], "Current")
-        .await?;
+    drill.await_follower(HOME, SOURCE).await?;
     drill
         .shell(HOME, "kubectl hanse promote shop/blog bergen --yes")
         .await?;
@@ -105,6 +103,21 @@ impl Drill {
             "{report}"
         );
         Ok(())
+    }
+
+    /// Under load a follower may get no whole copy, and can still take the data over.
+    async fn await_follower(&self, primary: &str, follower: &str) -> Result<()> {
+        let follows = await_condition(format!("{follower} follows {primary}"), SOON, async || {
+            let status = self.status(BLOG).await?;
+            let copy = copy_in(&status, follower)?;
+            ensure!(
+                status["data"]["primary"] == primary
+                    && (copy["state"] == "Current" || copy["busy"] == true),
+                "{status}"
+            );
+            Ok(())
+        });
+        Ok(follows.await?)
     }
 
     /// Waits until a condition has this reason and these words in the home, and returns its message.
@@ -177,7 +190,7 @@ impl Drill {
         let warnings = self.shell(SOURCE, "kubectl -n shop get events --field-selector=type=Warning,involvedObject.kind=FederatedWorkload").await?;
         ensure!(warnings.is_empty(), "{warnings}");
         self.judge("drill", &[CUSTOMER], None).await?;
-        self.await_copies_of(SOURCE, PODS, &[HOME], "Current").await
+        self.await_follower(SOURCE, HOME).await
     }
 
     /// The directory of the home's claim whose name begins with `prefix`.

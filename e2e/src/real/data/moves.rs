@@ -1,11 +1,7 @@
 //! The shop's database moves ten times, fails over, and rejoins. Each member has a web pod with a pool of connections, and a client
 //! that calls only that pod.
 
-use std::{
-    fs,
-    io::{self, Write as _},
-    path::PathBuf,
-};
+use std::{fs, path::PathBuf};
 
 use anyhow::{Result, ensure};
 
@@ -56,7 +52,7 @@ pub async fn run() -> Result<()> {
         drill.await_followers_of(primary).await?;
     }
     let warnings = drill.shell(HOME, "kubectl -n shop get events --field-selector=type=Warning,involvedObject.kind=FederatedWorkload,involvedObject.name=orders").await?;
-    writeln!(io::stderr(), "{warnings}")?;
+    ensure!(warnings.is_empty(), "{warnings}");
 
     drill.shell(HOME, "kubectl hanse cordon lubeck").await?;
     drill.fleet.power_off("bergen").await?;
