@@ -102,7 +102,7 @@ impl Drill {
     }
 
     /// Fails unless the web pods in `members` answer each of their next requests.
-    pub(super) async fn ensure_every_pool_writes(&self, members: &[&str]) -> Result<()> {
+    async fn ensure_every_pool_writes(&self, members: &[&str]) -> Result<()> {
         for client in self.call_web_pods(members, "check").await? {
             let failures = await_condition("the client has its answers", SOON, async || {
                 let answers = fs::read_to_string(&client.log)?.lines().count();

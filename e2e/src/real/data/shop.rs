@@ -58,7 +58,6 @@ pub async fn run() -> Result<Outcomes> {
     drill.await_clients(&[CUSTOMER]).await?;
 
     drill.drain(&[CUSTOMER]).await?;
-    drill.ensure_every_pool_writes(&["bergen", "riga"]).await?;
 
     drill.fleet.power_off("bergen").await?;
     drill.await_failover("riga").await?;
@@ -67,6 +66,12 @@ pub async fn run() -> Result<Outcomes> {
         .await?;
 
     drop(clients);
+    let log = fs::read_to_string(client_log(&drill.fleet, ORDERS))?;
+    let refused = log.lines().find(|line| line.contains("read-only"));
+    ensure!(
+        refused.is_none(),
+        "a pool has reached a replica: {refused:?}"
+    );
     drill.fleet.end().await?;
     Ok(drill.outcomes)
 }
