@@ -478,9 +478,10 @@ async fn pods(fleet: &Fleet) -> Result<BTreeSet<String>> {
     Ok(all)
 }
 
+/// It edits the Service, because with `rollout` an edit of the `ConfigMap` replaces the pods.
 async fn an_edit_reaches_every_host(fleet: &Fleet, text: &str) -> Result<()> {
     let patch =
-        json!([{"op": "add", "path": "/spec/manifests/0/data/edit", "value": text}]).to_string();
+        json!([{"op": "add", "path": "/spec/manifests/2/metadata/annotations", "value": {"edit": text}}]).to_string();
     fleet
         .kubectl(
             HOME,
@@ -498,7 +499,13 @@ async fn an_edit_reaches_every_host(fleet: &Fleet, text: &str) -> Result<()> {
     for member in MEMBERS {
         let namespace = fleet.namespace_in(member, WEB.owner, WEB.namespace)?;
         fleet
-            .await_value(member, "configmap/web", &namespace, "{.data.edit}", text)
+            .await_value(
+                member,
+                "service/web",
+                &namespace,
+                "{.metadata.annotations.edit}",
+                text,
+            )
             .await?;
     }
     fleet.await_ready(HOME, "web", "shop").await?;
