@@ -62,9 +62,10 @@ impl Source {
         volume::mark_all(&paths.volumes, &identity)?;
         let retention = orders::retention(paths).ok();
         store.update(|state| {
-            // The application is about to change the copy that it starts with.
+            // The application is about to change the copy that it starts with. A primary that rewinds drops no copy: the first of
+            // several attempts has saved its last writes.
             state.older.extend(state.outgoing(state.files));
-            if let Some(retention) = retention {
+            if let Some(retention) = retention.filter(|_| state.good.is_some()) {
                 older::thin_out(
                     &mut state.older,
                     retention,

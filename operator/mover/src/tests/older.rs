@@ -200,9 +200,15 @@ fn a_primary_returns_to_each_copy_that_it_took_as_a_follower_and_saves_its_own_w
     successor.follow(&source).copy_once().unwrap();
     successor.serve();
     successor.write("file", "third");
-    for (as_of, expected) in [(1, "first"), (2, "second"), (3, "third")] {
+    let attempts = [
+        (1, "first"),
+        (2, "second"),
+        (1, "first"),
+        (2, "second"),
+        (3, "third"),
+    ];
+    for (epoch, (as_of, expected)) in (10..).zip(attempts) {
         number_copies(&successor);
-        let epoch = 10 + as_of;
         rewind(&successor.paths, Rewind { epoch, as_of }).unwrap();
         successor.serve();
         assert_eq!(successor.read("file"), expected);
