@@ -56,6 +56,11 @@ fn commits_wait(status: &FederatedWorkloadStatus) -> bool {
         .any(|row| row.reason == "CommitsWait")
 }
 
+fn is_primary_up(status: &FederatedWorkloadStatus, data: &DataStatus) -> bool {
+    let mut placements = status.placements.iter();
+    placements.any(|row| row.member == data.primary && row.state != PlacementState::Lost)
+}
+
 fn is_primary_ready(status: &FederatedWorkloadStatus, data: &DataStatus) -> bool {
     let mut placements = status.placements.iter();
     placements.any(|row| row.member == data.primary && row.state == PlacementState::Ready)
@@ -118,12 +123,7 @@ pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<
     }
     let keeps_up = copy.state == CopyState::Current && copy.message.is_empty() && is_copied(status);
     // An application that is not ready can hand over too, if its data is being copied. Its stop puts a busy file at rest.
-    if (keeps_up || copy.busy)
-        && status
-            .placements
-            .iter()
-            .any(|row| row.member == data.primary && row.state != PlacementState::Lost)
-    {
+    if (keeps_up || copy.busy) && is_primary_up(status, data) {
         return Ok(Plan {
             decision: DataDecision::HandOver {
                 epoch: epoch(data.epoch),
@@ -207,13 +207,10 @@ pub(super) fn rewind(status: &FederatedWorkloadStatus, time: Timestamp) -> Resul
             && status.excluded.iter().all(|row| row.member != copy.member)
     };
     let followers = data.copies.iter().filter(can_start);
-    let mut placements = status.placements.iter();
-    let is_up =
-        placements.any(|row| row.member == data.primary && row.state != PlacementState::Lost);
     let own = data
         .older
         .iter()
-        .filter(|_| is_up)
+        .filter(|_| is_primary_up(status, data))
         .map(|older| (&data.primary, older));
     let (member, older) = own
         .chain(followers.flat_map(|copy| copy.older.iter().map(|older| (&copy.member, older))))

@@ -67,8 +67,6 @@ pub(crate) struct Watched {
     polled_results: usize,
     /// Whether the placement's objects are ready.
     is_ready: bool,
-    /// Whether a poll has ended while they were ready. A primary's mover lists its older copies from then on.
-    has_answered_ready: bool,
     pub(crate) start: Start,
     failures: u32,
     refuses_writes: bool,
@@ -154,7 +152,6 @@ impl Watched {
             is_asked: false,
             polled_results: 0,
             is_ready: true,
-            has_answered_ready: false,
             start: Start::default(),
             failures: 0,
             refuses_writes: false,
@@ -170,7 +167,7 @@ impl Watched {
     pub(crate) fn is_due(&self) -> bool {
         let has_stopped = self.target.role == Role::Diverged && self.refuses_writes;
         let is_well = self.target.is_serving_mover()
-            && self.has_answered_ready
+            && self.failures == 0
             && !self.copy.is_unproven
             && self.is_ready
             && self.copy.problem.is_none();
@@ -220,8 +217,6 @@ impl Watched {
             }
             Err(error) => self.note_failure(error),
         }
-        self.has_answered_ready =
-            self.is_ready && !(1..FAILURES_TO_REPORT).contains(&self.failures);
         let is_being_promoted = self.target.role == Role::Primary
             && self.refuses_writes
             && self.failures < FAILURES_TO_REPORT;
@@ -421,7 +416,6 @@ impl Workloads {
         self.with(key, |state| {
             let watched = state.copy.as_mut()?;
             watched.is_ready = is_ready;
-            watched.has_answered_ready &= is_ready;
             if is_ready && watched.target.role == Role::Primary && watched.failures > 0 {
                 watched.copy.problem = None;
                 watched.report(Instant::now());
