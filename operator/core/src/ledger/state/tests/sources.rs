@@ -107,7 +107,7 @@ fn a_deletion_waits_until_the_newest_data_is_in_the_source() {
     assert!(
         ledger
             .refused(1, &remove(WEB))
-            .contains("kubectl hanse promote web four")
+            .contains("kubectl hanse promote shop/web four")
     );
     ledger.state.lineage_mut(&workload(WEB)).unwrap().source = member("four");
     accepted(ledger.ask(1, &remove(WEB)));
