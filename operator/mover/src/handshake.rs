@@ -34,12 +34,17 @@ const TO_FOLLOWER: &[u8] = b"key to the follower";
 /// nobody in between can remove it.
 const ENCRYPTS: &[u8] = b"encrypts";
 
+/// The end of the nonce of a follower that only tests whether the primary answers.
+const PROBES: &[u8] = b"probing!";
+
 type Token = [u8; TOKEN_BYTES];
 
 /// The ciphers of one side of a connection.
 pub(crate) struct Session {
     pub sending: Cipher,
     pub receiving: Cipher,
+    /// Whether the follower wants no copy.
+    pub is_probe: bool,
 }
 
 pub(crate) fn read_secret(path: &Path) -> Result<hmac::Key> {
@@ -60,6 +65,13 @@ pub(crate) fn as_follower(stream: &TcpStream, secret: &hmac::Key) -> Result<Opti
 /// Returns no session if the follower is of a release that does not encrypt.
 pub(crate) fn as_primary(stream: &TcpStream, secret: &hmac::Key) -> Result<Option<Session>> {
     lead(stream, secret, nonce()?)
+}
+
+/// Succeeds if a primary with the secret answers.
+pub(crate) fn probe(stream: &TcpStream, secret: &hmac::Key) -> Result<()> {
+    let mut own = nonce()?;
+    own[TOKEN_BYTES - PROBES.len()..].copy_from_slice(PROBES);
+    follow(stream, secret, own).map(drop)
 }
 
 fn follow(mut stream: &TcpStream, secret: &hmac::Key, own: Token) -> Result<Option<Session>> {
@@ -119,6 +131,7 @@ fn session(
     Ok(Some(Session {
         sending: cipher(sending)?,
         receiving: cipher(receiving)?,
+        is_probe: follower_nonce.ends_with(PROBES),
     }))
 }
 

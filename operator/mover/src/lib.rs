@@ -115,6 +115,7 @@ fn run_with(arguments: Arguments, status_listener: TcpListener) -> Result<()> {
     match arguments.role {
         Role::Follower => {
             let source = arguments.source.context("a follower needs --source")?;
+            let (secret_file, probed) = (arguments.paths.secret_file.clone(), status.clone());
             let follower = Follower::open(arguments.paths, &source)?;
             let (trigger, requests) = mpsc::sync_channel(1);
             *status.lock() = Status {
@@ -124,6 +125,8 @@ fn run_with(arguments: Arguments, status_listener: TcpListener) -> Result<()> {
                 ..Status::default()
             };
             status::start(status_listener, status.clone())?;
+            thread::Builder::new()
+                .spawn(move || schedule::probe(&source, &secret_file, &probed))?;
             schedule::follow(follower, arguments.interval, &requests, &status)
         }
         Role::Primary => {

@@ -52,7 +52,9 @@ impl Link {
         stream.set_write_timeout(Some(SILENCE))?;
         let (incoming, outgoing) = (stream.try_clone()?, stream.try_clone()?);
         let (mut reader, writer): (Reader, Writer) = match session {
-            Some(Session { sending, receiving }) => (
+            Some(Session {
+                sending, receiving, ..
+            }) => (
                 Box::new(Decrypting::new(incoming, receiving)),
                 Box::new(Encrypting::new(outgoing, sending)),
             ),

@@ -1,6 +1,9 @@
 //! The settings of the workload, and the decisions of the ledger about these volumes. The operator puts each into the mover's Secret, beside the password.
 
-use std::{fs, io};
+use std::{
+    fs, io,
+    time::{Duration, SystemTime},
+};
 
 use anyhow::Result;
 
@@ -30,6 +33,13 @@ pub(crate) fn pauses(paths: &Paths) -> bool {
 /// Whether a follower saves its files before it obeys the order to discard them of this epoch.
 pub(crate) fn saves(paths: &Paths, discard: u64) -> bool {
     read(paths, "save").is_some_and(|epoch| epoch.trim().parse() == Ok(discard))
+}
+
+/// When a successor replaced this member, which was lost.
+pub(crate) fn replaced(paths: &Paths) -> Option<SystemTime> {
+    SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(
+        read(paths, "replaced")?.trim().parse().ok()?,
+    ))
 }
 
 /// The older copies to keep. A setting that cannot be read is an error, so that it removes no copy.

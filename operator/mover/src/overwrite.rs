@@ -1,6 +1,6 @@
 //! The proof that a follower needs before it overwrites its volumes: they hold nothing that the copy does not continue.
 
-use std::path::Path;
+use std::{fmt, path::Path, time::SystemTime};
 
 use anyhow::{Result, anyhow};
 
@@ -27,6 +27,41 @@ pub(crate) fn check(volumes: &Path, offer: Offer<'_>) -> Result<()> {
             let name = volume.name.display();
             return Err(anyhow!("claim '{name}' {why}").context(Cause::OtherDataset));
         }
+    }
+    Ok(())
+}
+
+/// The context of a refusal that an automatic rejoin does not overrule.
+#[derive(Debug)]
+pub(crate) struct AwaitsOwner;
+
+impl fmt::Display for AwaitsOwner {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("no automatic rejoin")
+    }
+}
+
+/// Fails unless the volumes hold only writes whose loss a failover has reported: writes to the same dataset before `replaced`.
+pub(crate) fn check_rejoin(
+    volumes: &Path,
+    offer: Offer<'_>,
+    replaced: Option<SystemTime>,
+) -> Result<()> {
+    for volume in volume::list(volumes)? {
+        let marker = volume
+            .marker
+            .as_ref()
+            .filter(|marker| marker.position.dataset == offer.position.dataset);
+        let why = match (marker.map(|marker| &marker.content), replaced) {
+            (None, _) if !volume.is_empty()? => "has files that never were a copy of this data",
+            (Some(Content::Ahead), Some(time)) if volume.has_changed_since(time)? => {
+                "was written after its successor started"
+            }
+            _ => continue,
+        };
+        return Err(anyhow!("claim '{}' {why}", volume.name.display())
+            .context(AwaitsOwner)
+            .context(Cause::OtherDataset));
     }
     Ok(())
 }

@@ -120,6 +120,9 @@ impl Primary {
 fn serve(stream: TcpStream, served: &Served, followers: &Slots) -> Result<()> {
     let secret = handshake::read_secret(&served.paths.secret_file)?;
     let session = handshake::as_primary(&stream, &secret)?;
+    if session.as_ref().is_some_and(|session| session.is_probe) {
+        return Ok(());
+    }
     let link = Arc::new(Link::new(stream, session)?);
     let outcome = match followers.take() {
         Some(_slot) => problem::contain(|| back_up(&link, served)),

@@ -2,6 +2,7 @@
 
 use std::{
     net::SocketAddr,
+    path::Path,
     sync::mpsc::Receiver,
     thread,
     time::{Duration, Instant},
@@ -13,6 +14,8 @@ use parking_lot::Mutex;
 use crate::{
     Cause, Follower, Paths, Primary,
     gaps::Gaps,
+    handshake, net,
+    overwrite::AwaitsOwner,
     pause, problem,
     rewind::{self, Rewind},
     snapshot, state,
@@ -27,6 +30,20 @@ const MAX_RETRY: Duration = Duration::from_secs(10);
 const MIN_SPACING: Duration = Duration::from_millis(250);
 /// The time between two checks of the markers, which is the period of the mover's readiness probe.
 pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// The time between two probes of the primary.
+const PROBE_EVERY: Duration = Duration::from_secs(2);
+
+/// Notes when the primary last answered. Its cluster then lives, whatever its operators do, and copies may be minutes apart.
+pub(crate) fn probe(source: &str, secret_file: &Path, status: &Mutex<Status>) -> ! {
+    let attempt = || handshake::probe(&net::dial(source)?, &handshake::read_secret(secret_file)?);
+    loop {
+        if attempt().is_ok() {
+            status.lock().reached = Some(Instant::now());
+        }
+        thread::sleep(PROBE_EVERY);
+    }
+}
 
 /// Serves followers while the volumes hold the workload's data, and is not ready otherwise.
 pub(crate) fn serve(
@@ -134,6 +151,8 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
             Some(Cause::Unreachable) => status.has_diverged,
             _ => false,
         };
+        status.awaits_owner = status.has_diverged
+            && (status.awaits_owner || error.is_some_and(anyhow::Error::is::<AwaitsOwner>));
     }
     publish_problem(outcome, status);
 }

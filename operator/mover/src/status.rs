@@ -46,11 +46,19 @@ impl Age {
 }
 
 #[derive(Clone, Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is an independent gauge"
+)]
 pub(crate) struct Status {
     pub ready: bool,
     pub age: Option<Age>,
     /// Whether the follower refuses the primary's data.
     pub has_diverged: bool,
+    /// Whether it also refuses an automatic rejoin.
+    pub awaits_owner: bool,
+    /// When the primary last answered a probe.
+    pub reached: Option<Instant>,
     /// Whether the last copy lacks a file that kept changing.
     pub is_busy: bool,
     /// The handover that the next copy is for.
@@ -171,6 +179,21 @@ pub(crate) fn metrics(status: &Status) -> String {
     if status.has_diverged {
         let help = "The primary's data does not continue this follower's.";
         gauge("hanse_copy_diverged", help, " 1".to_owned());
+    }
+    if status.awaits_owner {
+        gauge(
+            "hanse_copy_awaits_owner",
+            "Only a resync replaces this follower's files.",
+            " 1".to_owned(),
+        );
+    }
+    if let Some(reached) = status.reached {
+        let silence = format!(" {:.3}", reached.elapsed().as_secs_f64());
+        gauge(
+            "hanse_primary_silence_seconds",
+            "Time since the primary's mover last answered.",
+            silence,
+        );
     }
     if status.is_busy {
         let help = "The last copy lacks a file that kept changing.";

@@ -49,12 +49,16 @@ pub(crate) fn transfer(
     };
     let state = store.state();
     let discard = orders::unused_discard(paths, state.discarded);
-    if discard.is_none() {
-        let offer = Offer {
-            has_history: offered.is_some(),
-            position: &offered.clone().unwrap_or_else(|| Position::start(dataset)),
-        };
-        overwrite::check(&paths.volumes, offer)?;
+    let offer = Offer {
+        has_history: offered.is_some(),
+        position: &offered.clone().unwrap_or_else(|| Position::start(dataset)),
+    };
+    match discard {
+        None => overwrite::check(&paths.volumes, offer)?,
+        Some(epoch) if orders::saves(paths, epoch) => {
+            overwrite::check_rejoin(&paths.volumes, offer, orders::replaced(paths))?;
+        }
+        Some(_) => {}
     }
     // A primary without markers may have missed writes through `mmap`, so the first copy after its upgrade reads every file.
     let held = state.arriving.map(|copy| copy.identity).or(state.identity);

@@ -167,6 +167,43 @@ fn a_former_primary_saves_its_own_writes_before_it_follows() {
 }
 
 #[test]
+fn writes_after_the_start_of_the_successor_wait_for_a_resync() {
+    let (former, _, promoted) = pair();
+    former.write("only-here", "acknowledged");
+    let source = promoted.serve();
+    for (order, value) in [("save", "9"), ("discard", "9"), ("replaced", "1000")] {
+        former.order(order, value);
+    }
+    let mut follower = former.follow(&source);
+    assert!(
+        follower
+            .copy_once()
+            .unwrap_err()
+            .is::<crate::overwrite::AwaitsOwner>()
+    );
+    assert_eq!(former.read("only-here"), "acknowledged");
+    former.order("discard", "10");
+    follower.copy_once().unwrap();
+    assert_eq!(former.listing(), promoted.listing());
+}
+
+#[test]
+fn no_automatic_rejoin_replaces_files_that_never_were_a_copy() {
+    let ((_primary, source, _), leftover) = (pair(), Site::new());
+    leftover.write("other", "application");
+    leftover.order("save", "9");
+    leftover.order("discard", "9");
+    assert!(
+        leftover
+            .follow(&source)
+            .copy_once()
+            .unwrap_err()
+            .is::<crate::overwrite::AwaitsOwner>()
+    );
+    assert_eq!(leftover.read("other"), "application");
+}
+
+#[test]
 fn a_resync_frees_the_saved_files() {
     let (_primary, source, replica) = pair();
     let mut follower = replica.follow(&source);
