@@ -15,6 +15,7 @@ spec:
   failover: {standby: 2, fencing: Sidecar, hardStop: true}
   # With `commit: Quorum`, a commit waits for a follower, and a failover loses no acknowledged write.
   data: {driver: CloudNativePG, maxLoss: 30s}
+  volumes: {onDelete: Retain}
   manifests:
     # Without it, each cluster's operator would make up another password.
     - apiVersion: v1

@@ -222,7 +222,7 @@ spec:
                 description: Rules for moving replicas away from a failed member.
                 properties:
                   after:
-                    description: 'Delay before the replicas of a lost member are rescheduled: `1s` to `24h`, or `Never`. Defaults to no delay. Intended for workloads whose data is in a single cluster. During the delay, no surge replicas run for that member either.'
+                    description: 'Delay before the replicas of a lost member are rescheduled: `1s` to `24h`, or `Never`. Defaults to no delay. During the delay, no surge replicas run for that member, and a `Single` workload keeps running there. With `Never`, a `Single` needs no lease, and fails over by `kubectl hanse promote`.'
                     maxLength: 6
                     pattern: ^([0-9]{1,5}[smh]|Never)$
                     type: string
@@ -246,10 +246,10 @@ spec:
                     - Sidecar
                     type: string
                   hardStop:
-                    description: 'With `fencing: Sidecar`: kill the pods at once when their member''s lease ends, without SIGTERM or a grace period. The workload then starts elsewhere after 10 to 12 s instead of 49 s. Planned moves keep the grace period. Added to a running workload, it shortens the wait from its next planned move on.'
+                    description: 'With `fencing: Sidecar`: rely on the sidecar alone, which freezes the pods when their member''s lease ends. The workload then starts elsewhere after 10 to 12 s instead of 49 s. Planned moves keep the grace period. Added to a running workload, it shortens the wait from its next planned move on.'
                     type: boolean
                   onDisconnect:
-                    description: 'Action that a member takes when it has not reached a quorum for the lease duration: `KeepRunning` (default) or `Stop`. Other members take over its replicas at about that time, so with `KeepRunning` they may run twice until the member reconnects. Mode `Single` always stops.'
+                    description: 'Action that a member takes when it has not reached a quorum for the lease duration: `KeepRunning` (default) or `Stop`. Other members take over its replicas at about that time, so with `KeepRunning` they may run twice until the member reconnects. Mode `Single` stops after the delay in `after`, or with `Stop` before that delay.'
                     enum:
                     - KeepRunning
                     - Stop
@@ -1513,6 +1513,35 @@ spec:
                 maximum: 2147483647
                 minimum: 0
                 type: integer
+              failover:
+                description: The pin and the failover delay in force. Set only in mode `Single`, with data, fences, a delay or a pin.
+                properties:
+                  after:
+                    description: The delay that is in force, in seconds such as `15s`, or `Never`. A shorter `spec.failover.after` holds once the host has confirmed it.
+                    maxLength: 16
+                    type: string
+                  host:
+                    description: The present or last host.
+                    maxLength: 63
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                  lostEpoch:
+                    description: The ledger entry that ended the host's lease. Unset while the host holds its lease.
+                    format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
+                    type: integer
+                  pending:
+                    description: Whether the host has yet to confirm the present delay and followers.
+                    type: boolean
+                  pinned:
+                    description: Whether `kubectl hanse pin` has suspended the automatic failover.
+                    type: boolean
+                required:
+                - after
+                - host
+                type: object
               fencing:
                 description: 'Fencing mechanism behind the at-most-one guarantee of mode `Single`. `Cooperative`: the old host stops its own copy when its lease expires, before another copy starts. `None`: no guarantee, as in the other modes.'
                 enum:

@@ -65,6 +65,12 @@ pub const SOURCE_UPGRADING: &str = "SourceUpgrading";
 pub const SOURCE_NOT_CAPTURED: &str = "SourceNotCaptured";
 /// The reason of [`PROTECTED`] while some objects of an application exist in its source alone.
 pub const LEFT_BEHIND: &str = "LeftBehind";
+
+/// Reason of `Protected`: the host has yet to confirm a new follower or a shorter patience.
+pub const TERMS_PENDING: &str = "TermsPending";
+
+/// Reason of `Protected`: a member has writes that the primary lacks, and that wait for a person.
+pub const WRITES_SET_ASIDE: &str = "WritesSetAside";
 /// The reason of [`PROGRESSING`] after a fault or a loss, as opposed to an edit or a planned move.
 pub const RECOVERING: &str = "Recovering";
 

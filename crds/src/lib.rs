@@ -60,7 +60,7 @@ pub use rules::{FederationRules, FederationRulesSpec, FederationRulesStatus, Iss
 pub use workload::{
     Adopt, Conflicts, CopyState, CopyStatus, DataCommit, DataConsistency, DataDriver, DataKeep,
     DataRejoin, DataRules, DataStatus, Division, DrillResult, DrillStatus, Exclusion,
-    FailbackRules, FailedProbe, FailoverRules, FailureDomain, FederatedWorkload,
+    FailbackRules, FailedProbe, FailoverRules, FailoverStatus, FailureDomain, FederatedWorkload,
     FederatedWorkloadSpec, FederatedWorkloadStatus, FencedBy, Fencing, HealthRule, HttpGate,
     ImagePreference, LabelExpression, LabelOperator, MemberSelector, NEVER, OlderCopy,
     OnDisconnect, OnFailure, OnImmutable, OverriddenManifests, Override, PatchOperation,

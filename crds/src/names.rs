@@ -139,6 +139,9 @@ pub const RESTARTED_ANNOTATION: &str = "hanse.dev/restarted";
 /// Between the verb and the owner in the name of an annotation on the `Federation` that casts a vote: `expel.hanse.dev/OWNER`. The
 /// value is [`TRUE`], or for `readmit` the sponsor.
 pub const VOTE_INFIX: &str = ".hanse.dev/";
+
+/// Annotation on the `Federation`, followed by a member's name: that member erases the claims of the deleted workload `NAMESPACE/NAME`.
+pub const ERASE_PREFIX: &str = "erase.hanse.dev/";
 /// The value of that annotation that takes the vote back.
 pub const VOTE_WITHDRAWN: &str = "false";
 /// The beginning of the value with which the operator answers a vote that the ledger rejected.

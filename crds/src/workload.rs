@@ -24,7 +24,9 @@ pub use data::{
     DataRules, DataStatus, OlderCopy,
 };
 pub use drill::{DrillResult, DrillStatus};
-pub use failover::{FailbackRules, FailoverRules, FencedBy, NEVER, OnDisconnect, SurgeWhen};
+pub use failover::{
+    FailbackRules, FailoverRules, FailoverStatus, FencedBy, NEVER, OnDisconnect, SurgeWhen,
+};
 pub use overrides::{OverriddenManifests, Override, PatchOperation, PatchOperator};
 pub use placement::{
     FailureDomain, Placement, PlacementMode, ReplicasAt, Requirements, ScaledObject, Spread,

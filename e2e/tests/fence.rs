@@ -1,4 +1,5 @@
-//! A `Single` copy whose member has no operator left: the fence in its pod ends it before another copy starts.
+//! A `Single` copy whose member has no operator left: the fence in its pod freezes it before another copy starts, and ends it once
+//! it hears of the move.
 //!
 //! Nothing runs in the pods of the testbed. So the processes of one are started here, in a process namespace of their own: a shell in
 //! place of the kubelet, which starts the application again whenever it ends, and the real fence with the settings from the pod.
@@ -54,7 +55,7 @@ async fn a_copy_without_an_operator_ends_before_another_one_starts() -> Result<(
     let binaries = Binaries::ready().await?;
     let settings = settings(&fleet, &first).await?;
     let starts = fleet.cluster(&first)?.logs().join("starts");
-    let _pod = pod(binaries.operator(), &settings, &starts)?;
+    let pod = pod(binaries.operator(), &settings, &starts)?;
     await_condition("the application runs", SOON, async || {
         ensure!(lines(&starts) == 1, "{} starts", lines(&starts));
         Ok(())
@@ -63,8 +64,8 @@ async fn a_copy_without_an_operator_ends_before_another_one_starts() -> Result<(
     may_run(binaries.operator(), &settings).await?;
 
     fleet.operator(&first)?.kill().await?;
-    await_condition("the fence ends the application", SOON, async || {
-        ensure!(lines(&starts) > 1, "it runs");
+    await_condition("the fence freezes the application", SOON, async || {
+        ensure!(is_frozen(&pod)?, "it runs");
         Ok(())
     })
     .await?;
@@ -86,7 +87,24 @@ async fn a_copy_without_an_operator_ends_before_another_one_starts() -> Result<(
         },
     )
     .await?;
+    await_condition("the fence ends the application", SOON, async || {
+        ensure!(lines(&starts) > 1, "it is frozen");
+        Ok(())
+    })
+    .await?;
     fleet.end().await
+}
+
+/// Whether the application has been stopped by a signal. The pod's own `/proc` lists its processes.
+fn is_frozen(pod: &tokio::process::Child) -> Result<bool> {
+    let processes = fs::read_dir(format!(
+        "/proc/{}/root/proc",
+        pod.id().context("the pod has ended")?
+    ))?;
+    let mut states = processes
+        .flatten()
+        .filter_map(|process| fs::read_to_string(process.path().join("stat")).ok());
+    Ok(states.any(|state| state.contains("(sleep) T")))
 }
 
 /// The member other than `not` that runs the workload.

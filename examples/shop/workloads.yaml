@@ -8,6 +8,7 @@ spec:
   placement: {mode: Single}
   failover: {standby: 2, fencing: Sidecar, hardStop: true}
   data: {driver: CloudNativePG, maxLoss: 30s}
+  volumes: {onDelete: Retain}
   # An edit reaches one follower after the other, and the primary last.
   rollout: {}
   # Two workloads share a Secret only if both name it in `references`.
@@ -33,6 +34,7 @@ spec:
   placement: {mode: Single}
   failover: {standby: 2, fencing: Sidecar, hardStop: true}
   data: {driver: Volumes, interval: 5s, maxLoss: 30s, consistency: Paused}
+  volumes: {onDelete: Retain}
   rollout: {}
   manifests:
     - apiVersion: v1

@@ -13,6 +13,7 @@ spec:
   placement: {mode: Single}
   failover: {standby: 2, fencing: Sidecar, hardStop: true}
   data: {driver: Volumes, interval: 1m, maxLoss: 1h, rejoin: Automatic}
+  volumes: {onDelete: Retain}
   manifests:
     - apiVersion: v1
       kind: PersistentVolumeClaim

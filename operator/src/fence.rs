@@ -1,11 +1,11 @@
 //! The fence of a pod: `hanse-operator fence`, a container beside the application's ([`hanse_core::fence`]).
 //!
-//! It asks the operators of its member whether the pod may run, and ends the other processes of the pod when none of them has said
+//! It asks the operators of its member whether the pod may run, and freezes the other processes of the pod when none of them has said
 //! so for as long as the last one granted. The operator's own pods answer on `/fence` of their admin endpoint.
 
 mod pause;
 
-use std::{collections::BTreeMap, fs, net::SocketAddr, time::Duration};
+use std::{collections::BTreeMap, env, fs, net::SocketAddr, time::Duration};
 
 use anyhow::{Context, bail, ensure};
 use futures::{
@@ -14,13 +14,13 @@ use futures::{
     stream::FuturesUnordered,
 };
 use hanse_core::{
-    fence::{Duty, FIRST_ANSWER_WITHIN, Fence, Pass, Question},
-    id::PublicKey,
+    fence::{Duty, Extension, FIRST_ANSWER_WITHIN, Fence, Pass, Question},
+    workload::{FENCE_POD_VARIABLE, fence_name},
 };
 use parking_lot::Mutex;
 use rustix::{
     io::Errno,
-    process::{Pid, Signal, getpid, kill_process},
+    process::{Pid, Signal, geteuid, getpid, kill_process},
 };
 use tokio::{
     net::lookup_host,
@@ -28,7 +28,10 @@ use tokio::{
 };
 use tracing::{info, warn};
 
-use crate::{cluster::Failures, environment::http_builder, settings::FenceArguments};
+use crate::{
+    cluster::Failures, environment::http_builder, ops::passes::EXTENSION_HEADER,
+    settings::FenceArguments,
+};
 
 /// The longest pause between two questions, and the one between two lookups of who is asked.
 const ASK_EVERY: Duration = Duration::from_secs(1);
@@ -37,7 +40,7 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// How soon a question without an answer is followed by the next. A Service picks an operator for each connection, and during a
-/// restart it may pick a pod that is gone. With [`ANSWERS_WITHIN`], at most five questions are open.
+/// restart it may pick a pod that is gone. With [`ANSWERS_WITHIN`], at most five questions to each address are open.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// How long one operator may take to answer, and DNS.
@@ -49,36 +52,52 @@ const KERNEL: &str = "kthreadd";
 /// Runs until the pod ends. An error if it cannot protect the pod or, with `once`, if the pod may not run.
 pub async fn run(arguments: FenceArguments) -> anyhow::Result<()> {
     let client = http_builder().no_proxy().timeout(ANSWERS_WITHIN);
+    let pod = env::var(FENCE_POD_VARIABLE)
+        .ok()
+        .filter(|_| !arguments.once);
     let operators = Operators {
         client: client.build()?,
         addresses: Addresses::default(),
+        name: pod.map(|pod| fence_name(&pod, geteuid().as_raw().into())),
+        fence: Mutex::new(Fence::new(arguments.grace, FIRST_ANSWER_WITHIN)),
+        started: Instant::now(),
         arguments,
     };
     if operators.arguments.once {
         operators.find().await;
-        return operators.ask().await.map(drop);
+        let addresses = operators.addresses.known();
+        ensure!(
+            !addresses.is_empty(),
+            "it is not known where the operators of this member are"
+        );
+        return select_ok(
+            addresses
+                .into_iter()
+                .map(|address| operators.ask(address).boxed()),
+        )
+        .await
+        .map(drop);
     }
     others()?;
     pause::start().context("failed to start a thread")?;
-    let started = Instant::now();
-    let fence = Fence::new(operators.arguments.grace, FIRST_ANSWER_WITHIN);
-    let fence = Mutex::new(fence);
     let asking = async {
         operators.find().await;
-        tokio::join!(
-            keep_finding(&operators),
-            keep_asking(&operators, &fence, started)
-        )
+        tokio::join!(keep_finding(&operators), keep_asking(&operators))
     };
-    tokio::join!(asking, guard(&fence, started));
+    tokio::join!(asking, guard(&operators.fence, operators.started));
     Ok(())
 }
 
-/// The operators of this pod's member.
+/// The operators of this pod's member, and the state that their answers make.
 struct Operators {
     client: reqwest::Client,
     addresses: Addresses,
     arguments: FenceArguments,
+    /// The name by which a host waits for this fence before it confirms shorter terms.
+    name: Option<String>,
+    fence: Mutex<Fence>,
+    /// Time zero of `fence`.
+    started: Instant,
 }
 
 impl Operators {
@@ -87,41 +106,48 @@ impl Operators {
         self.addresses.look_up(&self.arguments.ask).await;
     }
 
-    /// For how long the pod may run, from when this was called, as the first operator says that knows.
-    async fn ask(&self) -> anyhow::Result<Duration> {
+    /// Asks one operator, and takes its answer over. Returns when the next question is due.
+    async fn ask(&self, address: SocketAddr) -> anyhow::Result<Instant> {
         let FenceArguments { key, workload, .. } = &self.arguments;
         let question = Question {
             workload: workload.clone(),
             nonce: hex::encode(rand::random::<[u8; 16]>()),
         };
-        let addresses = self.addresses.known();
-        ensure!(
-            !addresses.is_empty(),
-            "it is not known where the operators of this member are"
+        let asker = self
+            .name
+            .as_ref()
+            .map(|name| format!("&fence={name}&epoch={}", self.fence.lock().epoch().0));
+        let url = format!(
+            "http://{address}/fence?workload={workload}&nonce={}{}",
+            question.nonce,
+            asker.unwrap_or_default()
         );
-        let answers = addresses.iter().map(|address| {
-            let path = format!("workload={workload}&nonce={}", question.nonce);
-            self.ask_one(format!("http://{address}/fence?{path}"), &question, key)
-                .boxed()
-        });
-        Ok(select_ok(answers).await?.0)
-    }
-
-    async fn ask_one(
-        &self,
-        url: String,
-        question: &Question,
-        key: &PublicKey,
-    ) -> anyhow::Result<Duration> {
+        let asked = self.started.elapsed();
         let answer = self.client.get(url).send().await?;
-        let status = answer.status();
-        if !status.is_success() {
-            bail!("{}", answer.text().await?.trim());
+        let header = answer.headers().get(EXTENSION_HEADER);
+        let extension =
+            header.and_then(|header| serde_json::from_slice::<Extension>(header.as_bytes()).ok());
+        let extension = extension.filter(|extension| extension.answers(key, &question));
+        let left = read_pass(answer).await.and_then(|pass| {
+            pass.left(key, &question)
+                .context("the answer is not signed by this member")
+        });
+        let mut fence = self.fence.lock();
+        if let Some(extension) = &extension {
+            fence.extend(asked, extension);
         }
-        let pass: Pass = answer.json().await?;
-        pass.left(key, question)
-            .context("the answer is not signed by this member")
+        let left = left?;
+        fence.heard(asked, left);
+        // Twice within the time that is left, so that one lost answer ends nothing.
+        Ok(self.started + asked + (left / 3).clamp(LOOK_EVERY, ASK_EVERY))
     }
+}
+
+async fn read_pass(answer: reqwest::Response) -> anyhow::Result<Pass> {
+    if !answer.status().is_success() {
+        bail!("{}", answer.text().await?.trim());
+    }
+    Ok(answer.json().await?)
 }
 
 /// Where operators were last found, by name.
@@ -166,42 +192,45 @@ async fn keep_finding(operators: &Operators) {
     }
 }
 
-async fn keep_asking(operators: &Operators, fence: &Mutex<Fence>, started: Instant) {
+/// Asks all operators each time, because any of them may have newer terms or wait for this fence.
+async fn keep_asking(operators: &Operators) {
     let mut failures = Failures::default();
     let mut open = FuturesUnordered::new();
-    let mut next = Instant::now();
+    let (mut next, mut answered) = (Instant::now(), Instant::now());
     loop {
-        let (asked, answer) = tokio::select! {
-            Some(answered) = open.next() => answered,
+        let answer = tokio::select! {
+            Some(answer) = open.next() => answer,
             () = sleep_until(next) => {
-                open.push(async { (started.elapsed(), operators.ask().await) });
+                open.extend(operators.addresses.known().into_iter().map(|address| operators.ask(address)));
                 next = Instant::now() + RETRY_AFTER;
                 continue;
             }
         };
+        match &answer {
+            Ok(due) => (next, answered) = (*due, Instant::now()),
+            // Another operator answers.
+            Err(_) if answered.elapsed() < ASK_EVERY + ANSWERS_WITHIN => continue,
+            Err(_) => {}
+        }
         if let Some(error) = failures.first(&answer) {
             warn!(
                 error = format!("{error:#}"),
                 "no operator of this member says that this pod may run"
             );
         }
-        if let Ok(left) = answer {
-            fence.lock().heard(asked, left);
-            open.clear();
-            // Twice within the time that is left, so that one lost answer ends nothing.
-            next = started + asked + (left / 3).clamp(LOOK_EVERY, ASK_EVERY);
-        }
     }
 }
 
-/// Ends the processes of the pod whenever they may not run.
+/// Freezes the processes of the pod while they may not run, and ends them once they will not go on.
 async fn guard(fence: &Mutex<Fence>, started: Instant) {
-    let mut signals = Signals::default();
+    let (mut signals, mut frozen) = (Signals::default(), Vec::new());
     loop {
-        let (duty, ends, had_pass) = {
+        let now = started.elapsed();
+        let (duty, is_in_doubt, ends, had_pass) = {
             let fence = fence.lock();
             (
-                fence.duty(started.elapsed()),
+                fence.duty(now),
+                fence.is_in_doubt(now),
                 fence.ends(),
                 fence.had_pass(),
             )
@@ -209,9 +238,25 @@ async fn guard(fence: &Mutex<Fence>, started: Instant) {
         let signal = match duty {
             Duty::Run => {
                 signals = Signals::default();
-                sleep_until(started + ends).await;
+                frozen.clear();
+                if had_pass {
+                    pause::thaw();
+                }
+                // An answer may take the extension back.
+                sleep(ends.saturating_sub(now).min(LOOK_EVERY)).await;
                 continue;
             }
+            // A container that has failed its liveness probe would start again.
+            _ if is_in_doubt && frozen.iter().all(|process| pause::exists(*process)) => {
+                let stopped = pause::freeze();
+                if frozen.is_empty() {
+                    frozen = stopped;
+                }
+                sleep(LOOK_EVERY).await;
+                continue;
+            }
+            // A frozen process cannot handle a signal.
+            Duty::Terminate if had_pass => Signal::KILL,
             Duty::Terminate => Signal::TERM,
             Duty::Kill => Signal::KILL,
         };
@@ -220,7 +265,7 @@ async fn guard(fence: &Mutex<Fence>, started: Instant) {
         }
         // The kubelet restarts a killed container without asking the fence. In a new sandbox it waits for the fence's startup probe, so a
         // fence that never had a pass leaves its sandbox alone.
-        if duty == Duty::Kill && had_pass {
+        if had_pass {
             signals.send(Pid::INIT, Signal::TERM, kill_process);
         }
         sleep(LOOK_EVERY).await;

@@ -18,7 +18,7 @@
 //! * [`redirect`]: a refusal that names the voters to ask instead. [`succession`]: one that offers another ledger to follow.
 //!   [`revocation`]: that of a member that was revoked.
 //! * `tunnel`: the connections between gateways, and `read_ahead`: their buffers.
-//! * [`reachability`]: which voters reach one another.
+//! * [`reachability`]: which voters reach one another. `mailbox`: the letters of members without a leader.
 //! * [`proto`]: the messages, and [`codec`]: how those between members and voters are encoded.
 
 pub mod address;
@@ -28,6 +28,7 @@ pub mod connections;
 pub mod credentials;
 pub(crate) mod handshakes;
 pub(crate) mod lease_key;
+pub(crate) mod mailbox;
 pub mod network;
 pub mod proto;
 pub mod reachability;

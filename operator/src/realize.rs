@@ -22,6 +22,7 @@
 //! | [`inputs`] | gathers the inputs of the verification |
 //! | [`status`] | builds and sends the reports |
 //! | [`source`] | labels and holds the objects that another tool deploys |
+//! | [`tenure`] | stores and confirms the terms on which a `Single` outlasts the lease |
 //! | [`bundles`] | orders the workloads of one chart |
 //! | [`guests`] | admits, limits and evicts the workloads of other owners |
 //! | [`remove`] | removes a workload, and stops workloads when the lease ends |
@@ -39,7 +40,7 @@
 //! applied here for this workload, and only because of a committed removal or because a newer specification no longer
 //! contains it; a Namespace or a CRD only if no object of others goes with it. A placement that is only missing from
 //! the slice stays. Only a guest whose notice has run out ends without the ledger.
-//! A `Single` workload is stopped when this member's lease ends, by a timer that needs no other member.
+//! A `Single` workload is stopped when this member's lease and its permit have ended, by a timer that needs no other member.
 
 mod acme;
 mod apply;
@@ -63,8 +64,10 @@ mod run;
 mod source;
 mod state;
 mod status;
+mod tenure;
 mod trial;
 
 pub(crate) use acme::acme_routes;
 pub use metrics::RealizeMetrics;
+pub(crate) use objects::inventory::stored_permit;
 pub use run::run;

@@ -38,6 +38,7 @@ mod reporter;
 mod rollout;
 mod source;
 mod standing;
+mod tenure;
 mod traffic;
 mod workload;
 mod workloads;

@@ -12,11 +12,16 @@
 mod in_cluster;
 mod witness;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use anyhow::Context;
 use futures::future::{BoxFuture, FutureExt as _};
 use hanse_core::{active::Role, id::NodeId};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::Api;
 use prometheus::Registry;
 use tokio::{sync::watch, task::JoinSet, time::timeout};
 use tokio_util::sync::CancellationToken;
@@ -192,7 +197,16 @@ impl Entered {
         let (elector, role) = elector(&self.settings, &self.environment);
         let uplink = self.uplink_settings(local_rx, role.clone(), answers.clone(), metrics.uplink);
         let uplink = attach(uplink, &stop, &mut tasks);
-        passes.send_replace(Some(Passes::new(&self.credentials.key, &uplink)));
+        let has_booted =
+            identity::KeptLease::is_of_another_boot(&self.settings.data_dir, &self.environment);
+        uplink
+            .permits()
+            .has_booted
+            .store(has_booted, Ordering::Relaxed);
+        let maps = own_config_maps(&self.settings, &self.environment);
+        passes.send_replace(Some(
+            Passes::new(&self.credentials.key, &uplink).reading(maps),
+        ));
         take_census(
             registry,
             &self.settings,
@@ -202,6 +216,7 @@ impl Entered {
         )?;
         let member = self.attachment(&uplink, &stop);
         tasks.spawn(keep_notes(member.clone()));
+        tasks.spawn(keep_promising(member.clone()));
         serve_names(&member, registry, &mut tasks)?;
         if let Some(client) = self.environment.kubernetes.clone() {
             let running = in_cluster::run(member.clone(), client, metrics.realize, elector, kept);
@@ -254,7 +269,7 @@ impl Entered {
             peers: self.peers.clone(),
             local,
             boot: self.environment.boot.clone(),
-            lease_ends: identity::KeptLease::end(&self.settings.data_dir, &self.environment),
+            lease_ends: identity::KeptLease::last_end(&self.settings.data_dir, &self.environment),
             checkpoint: uplink::kept_checkpoint(&self.settings.data_dir, &self.environment),
             votes: self.settings.peer_address.is_some(),
             role,
@@ -415,6 +430,22 @@ async fn keep_notes(member: Attachment) -> anyhow::Result<()> {
     until(
         member.stop,
         Box::pin(futures::future::join3(storing, seats, keys)).map(drop),
+    )
+    .await
+}
+
+fn own_config_maps(settings: &Settings, environment: &Environment) -> Option<Api<ConfigMap>> {
+    Some(Api::namespaced(
+        environment.kubernetes.clone()?,
+        &settings.namespace,
+    ))
+}
+
+async fn keep_promising(member: Attachment) -> anyhow::Result<()> {
+    let maps = own_config_maps(&member.settings, &member.environment);
+    until(
+        member.stop,
+        uplink::keep_promising(&member.uplink, maps, &member.environment.entropy).boxed(),
     )
     .await
 }

@@ -17,6 +17,7 @@
 //! - [`certify`]: facts that most voters confirm. [`leader`]: whether a lease comes from the elected leader. [`seats`]: the voters'
 //!   addresses, whatever the leader says.
 //! - [`standing`]: publishes whether it is attached, and when its lease ends.
+//! - [`failsafe`]: exchanges promises while no leader answers. [`permits`]: how long workloads may run on them.
 //! - [`remember`]: stores that and the end of the lease for the next process.
 //! - [`metrics`]: the metrics of this module.
 //!
@@ -30,10 +31,12 @@ mod attach;
 mod calls;
 mod certify;
 mod commands;
+mod failsafe;
 mod feed;
 mod handle;
 mod leader;
 mod metrics;
+mod permits;
 mod proofs;
 mod refusals;
 mod remember;
@@ -46,6 +49,7 @@ mod task;
 pub use attach::{LocalVoter, UplinkSettings};
 pub use calls::AskedTrial;
 pub use certify::Uncertified;
+pub(crate) use failsafe::keep_promising;
 pub use feed::voters_of;
 pub(crate) use handle::{INSPECTIONS_AT_ONCE, LOOKUPS_AT_ONCE};
 pub use handle::{OwnCapacity, Uplink, UplinkGone, UplinkStanding};

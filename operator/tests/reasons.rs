@@ -50,6 +50,7 @@ fn every_reason_of_an_event_is_explained() {
         "src/ops/news/rollout.rs",
         "src/ops/notify.rs",
         "src/observe/workloads/round/copy.rs",
+        "src/observe/workloads/round/leftovers.rs",
         "src/observe/workloads/renew.rs",
         "src/observe/workloads/capture.rs",
     ] {

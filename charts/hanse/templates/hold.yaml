@@ -48,8 +48,9 @@ spec:
   policyName: {{ include "hanse.clusterName" . | replace ":" "-" }}-hold
   validationActions: [Deny]
   matchResources:
+    # The ConfigMap alone decides. A label of the namespace could be pruned, and the held application would start.
     namespaceSelector:
-      matchLabels: {hanse.dev/source: allowed}
+      matchExpressions: [{key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system]}]
   paramRef:
     parameterNotFoundAction: Allow
     selector:

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use crate::schema::{DURATION, DURATION_OR_NEVER};
+use crate::schema::{DNS_LABEL, DURATION, DURATION_OR_NEVER, MAX_SAFE_INTEGER};
 
 /// The value of a duration field that disables the timeout.
 pub const NEVER: &str = "Never";
@@ -29,14 +29,15 @@ pub const NEVER: &str = "Never";
     .field_path(".hardStop"))]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverRules {
-    /// Delay before the replicas of a lost member are rescheduled: `1s` to `24h`, or `Never`. Defaults to no delay. Intended for workloads
-    /// whose data is in a single cluster. During the delay, no surge replicas run for that member either.
+    /// Delay before the replicas of a lost member are rescheduled: `1s` to `24h`, or `Never`. Defaults to no delay. During the delay, no
+    /// surge replicas run for that member, and a `Single` workload keeps running there. With `Never`, a `Single` needs no lease, and fails
+    /// over by `kubectl hanse promote`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6), regex(pattern = DURATION_OR_NEVER))]
     pub after: Option<String>,
     /// Action that a member takes when it has not reached a quorum for the lease duration: `KeepRunning` (default) or
     /// `Stop`. Other members take over its replicas at about that time, so with `KeepRunning` they may run twice until the
-    /// member reconnects. Mode `Single` always stops.
+    /// member reconnects. Mode `Single` stops after the delay in `after`, or with `Stop` before that delay.
     #[serde(default, skip_serializing_if = "is_default")]
     pub on_disconnect: OnDisconnect,
     /// Time that a member may refuse its placement (port conflict, exceeded quota, admission denial) before the replicas move to a member
@@ -64,7 +65,7 @@ pub struct FailoverRules {
     /// only while an operator of the member confirms that they may. The pods then use a shared process namespace.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fencing: FencedBy,
-    /// With `fencing: Sidecar`: kill the pods at once when their member's lease ends, without SIGTERM or a grace period. The workload then
+    /// With `fencing: Sidecar`: rely on the sidecar alone, which freezes the pods when their member's lease ends. The workload then
     /// starts elsewhere after 10 to 12 s instead of 49 s. Planned moves keep the grace period. Added to a running workload, it shortens
     /// the wait from its next planned move on.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -159,4 +160,27 @@ pub enum SurgeWhen {
     MemberSilent,
     /// Never.
     Never,
+}
+
+/// The terms on which the host of a `Single` workload runs it without a lease.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct FailoverStatus {
+    /// The present or last host.
+    #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
+    pub host: String,
+    /// Whether `kubectl hanse pin` has suspended the automatic failover.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub pinned: bool,
+    /// The delay that is in force, in seconds such as `15s`, or `Never`. A shorter `spec.failover.after` holds once the host has confirmed it.
+    #[schemars(length(max = 16))]
+    pub after: String,
+    /// Whether the host has yet to confirm the present delay and followers.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub pending: bool,
+    /// The ledger entry that ended the host's lease. Unset while the host holds its lease.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
+    pub lost_epoch: Option<i64>,
 }

@@ -6,7 +6,10 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{data::DataStatus, drill::DrillStatus, rollout::RolloutStatus, traffic::TrafficStatus};
+use super::{
+    data::DataStatus, drill::DrillStatus, failover::FailoverStatus, rollout::RolloutStatus,
+    traffic::TrafficStatus,
+};
 use crate::{
     condition::Condition,
     schema::{self, DNS_LABEL, MAX_SAFE_INTEGER, REASON},
@@ -47,6 +50,9 @@ pub struct FederatedWorkloadStatus {
     /// The last run of `kubectl hanse drill`, with its result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_drill: Option<DrillStatus>,
+    /// The pin and the failover delay in force. Set only in mode `Single`, with data, fences, a delay or a pin.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failover: Option<FailoverStatus>,
     /// Total number of desired replicas across all members.
     #[serde(default)]
     #[schemars(range(min = 0, max = 100_000_000))]

@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use crate::{
     attest, audit, backup, check, completion, connect, cordon, dashboard, data, diff, drain, drill,
     explain, failure::Failure, federate, history, invite, logs, members, offers, outages,
-    output::Streams, pods, rebalance, recover, restart, restore, revoke, rollout, rotate_key,
+    output::Streams, pin, pods, rebalance, recover, restart, restore, revoke, rollout, rotate_key,
     simulate, status, usage, vote, wrap,
 };
 
@@ -43,11 +43,20 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "restart",
             "rebalance",
             "drill",
+            "pin",
+            "unpin",
         ],
     ),
     (
         "Data",
-        &["promote", "accept-loss", "resync", "copies", "rewind"],
+        &[
+            "promote",
+            "accept-loss",
+            "resync",
+            "copies",
+            "rewind",
+            "erase",
+        ],
     ),
     (
         "Members and owners",
@@ -139,6 +148,9 @@ enum Command {
     Drain(drain::Drain),
     Rebalance(rebalance::Rebalance),
     Drill(drill::Drill),
+    Pin(pin::Pin),
+    Unpin(pin::Unpin),
+    Erase(data::Erase),
     Promote(data::Promote),
     AcceptLoss(data::AcceptLoss),
     Resync(data::Resync),
@@ -207,6 +219,9 @@ impl Arguments {
                 let now = Timestamp::now();
                 rebalance::run(client, usual, &rebalance, now, streams).await
             }
+            Command::Pin(asked) => pin::run(client, usual, &asked.target, true, streams).await,
+            Command::Unpin(asked) => pin::run(client, usual, &asked.target, false, streams).await,
+            Command::Erase(asked) => data::erase(client, usual, &asked, streams).await,
             Command::Drill(asked) => Box::pin(drill::run(client, usual, &asked, streams)).await,
             Command::Promote(promote) => data::promote(client, usual, &promote, streams).await,
             Command::AcceptLoss(accept) => data::accept_loss(client, usual, &accept, streams).await,

@@ -3,6 +3,8 @@
 
 mod copies;
 mod decision;
+mod erase;
+mod lost_host;
 mod plan;
 #[cfg(test)]
 mod tests;
@@ -13,8 +15,11 @@ use clap::Args;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Client, ResourceExt};
 
-pub(crate) use self::copies::{Copies, copies};
 use self::plan::Plan;
+pub(crate) use self::{
+    copies::{Copies, copies},
+    erase::{Erase, erase},
+};
 use crate::{
     confirm::confirm,
     failure::Failure,
@@ -46,13 +51,16 @@ struct Common {
 ///
 /// A ready primary hands over to a current follower, and nothing is lost. Otherwise the command names the writes that will be missing.
 /// Naming the primary itself starts its volumes as they are, for example after you have restored them from a backup.
+///
+/// Without MEMBER, you declare that the lost host of a `Single` is off, and the failover goes on as if it were automatic. That ends the wait
+/// of a pin or of `failover.after`.
 #[derive(Debug, Args)]
 pub(crate) struct Promote {
     #[command(flatten)]
     common: Common,
     /// The member with the copy.
     #[arg(value_parser = dns_label)]
-    member: String,
+    member: Option<String>,
 }
 
 /// Replace a lost primary by a copy that is older than `data.maxLoss`.
@@ -115,7 +123,16 @@ pub(crate) async fn promote(
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     let workload = Workload::read(client, namespace, &promote.common.workload).await?;
-    let plan = plan::promote(&workload.status, &promote.member);
+    let Some(member) = &promote.member else {
+        return lost_host::declare_off(
+            &workload,
+            promote.common.yes,
+            promote.common.timeout,
+            streams,
+        )
+        .await;
+    };
+    let plan = plan::promote(&workload.status, member);
     carry_out(&workload, plan, &promote.common, streams).await
 }
 
@@ -148,6 +165,9 @@ async fn carry_out(
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     let plan = plan.map_err(|why| workload.refusal(&why))?;
+    if let Some(warning) = lost_host::warning(&workload.status) {
+        streams.explain(&format!("{warning}\n"))?;
+    }
     confirm_with(
         &workload.named_in(&plan.consequence),
         "Continue? [y/N] ",

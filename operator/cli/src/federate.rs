@@ -20,7 +20,7 @@ use crate::{
     failure::{Asked, Failure},
     federation,
     output::Streams,
-    parsers::dns_label,
+    parsers::{dns_label, patience},
     prose::clean,
 };
 
@@ -43,6 +43,10 @@ pub(crate) struct Federate {
     /// A host name that follows the application. It leads to the only Ingress, or else to the only Service of type `LoadBalancer`.
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
+    /// How long a host that is cut off keeps the application, before it stops and another member takes over: a duration, or Never for a
+    /// failover by hand. The default is 10s for a `Single`, and otherwise 0s.
+    #[arg(long, value_name = "DURATION", value_parser = patience)]
+    failover_after: Option<String>,
 }
 
 fn label(text: &str) -> Result<(String, String), &'static str> {
@@ -103,7 +107,17 @@ pub(crate) async fn run(
         };
         spec["data"] = data_rules(consistency);
         streams.explain("It has volumes, so this cluster needs the chart value `rbac.sources: true`, and each host needs a gateway.\n")?;
+        if consistency == "Live" {
+            streams.explain("Its volumes are copied while it writes, so the copy of a database may not open: see docs/data.md.\n")?;
+        }
+        if federate.host.is_none() {
+            streams.explain(
+                "Without --host, clients do not follow a failover, and the application returns here once this cluster has its data again. \
+                 With --failover-after Never, it moves only when you say so.\n",
+            )?;
+        }
     }
+    set_patience(&mut spec, federate.failover_after.as_deref());
     streams.explain(&format!("The namespace needs this label: kubectl label namespace {namespace} hanse.dev/source=allowed\n"))?;
     let metadata = json!({"name": federate.name, "namespace": namespace});
     streams.answer_object(&json!({"apiVersion": "hanse.dev/v1alpha1", "kind": "FederatedWorkload", "metadata": metadata, "spec": spec}))
@@ -112,6 +126,14 @@ pub(crate) async fn run(
 /// The `spec.data` of a generated workload. Its older copies help if the newest copy does not open, and give way in a full store.
 pub(crate) fn data_rules(consistency: &str) -> Value {
     json!({"driver": "Volumes", "consistency": consistency, "rejoin": "Automatic", "keep": {"last": 5, "hourly": 3}})
+}
+
+/// Sets `failover.after`. With the default lease of 5 s, the default outlasts a cut of 10 s and the reconnection after it.
+pub(crate) fn set_patience(spec: &mut Value, asked: Option<&str>) {
+    let usual = (spec["placement"]["mode"] == "Single").then_some("10s");
+    if let Some(after) = asked.or(usual).filter(|after| *after != "0s") {
+        spec["failover"]["after"] = json!(after);
+    }
 }
 
 fn title(object: &Value) -> String {

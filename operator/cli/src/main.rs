@@ -64,6 +64,7 @@ mod offers;
 mod outages;
 mod output;
 mod parsers;
+mod pin;
 mod pods;
 mod prose;
 mod question;

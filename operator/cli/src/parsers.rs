@@ -24,6 +24,19 @@ pub(crate) fn duration(value: &str) -> Result<Duration, String> {
     Ok(duration)
 }
 
+/// A value of `failover.after`. `0s` leaves that field out.
+pub(crate) fn patience(value: &str) -> Result<String, String> {
+    if value == hanse_crds::NEVER {
+        return Ok(value.to_owned());
+    }
+    let parsed = humantime::parse_duration(value).ok();
+    let parsed =
+        parsed.filter(|time| *time <= Duration::from_hours(24) && time.subsec_nanos() == 0);
+    parsed
+        .map(|time| format!("{}s", time.as_secs()))
+        .ok_or_else(|| "must be Never, or whole seconds from 0s to 24h".to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -23,9 +23,10 @@ use sha2::{Digest as _, Sha256};
 use self::{bundle::Chart, stateful::Tiers};
 use crate::{
     failure::Failure,
-    federate::entrance,
+    federate::{entrance, set_patience},
     input::{Input, Located},
     output::Streams,
+    parsers::patience,
 };
 
 mod bundle;
@@ -92,6 +93,10 @@ pub(crate) struct Wrap {
     /// A host name that follows the application. It leads to the only Ingress, or else to the only Service of type `LoadBalancer`.
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
+    /// How long a host that is cut off keeps the application, before it stops and another member takes over: a duration, or Never for a
+    /// failover by hand. The default is 10s for a `Single`, and otherwise 0s.
+    #[arg(long, value_name = "DURATION", value_parser = patience)]
+    failover_after: Option<String>,
 }
 
 /// The modes, in the words of the workload.
@@ -224,6 +229,9 @@ fn wrapped(input: &mut Input, wrap: &Wrap, namespace: Option<&str>) -> Result<Ve
         add_host(&mut workloads, host)?;
     }
     for workload in &mut workloads {
+        if !wrap.data || workload["spec"]["data"].is_object() {
+            set_patience(&mut workload["spec"], wrap.failover_after.as_deref());
+        }
         for (field, names) in &limits {
             workload["spec"]["placement"][*field] = json!(names);
         }
@@ -296,6 +304,7 @@ fn tiered(
                 );
             };
             workload["spec"]["data"] = crate::federate::data_rules("Paused");
+            workload["spec"]["volumes"]["onDelete"] = json!("Retain");
             bundle::check_completed(workload)?;
         }
     }

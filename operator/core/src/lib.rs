@@ -34,10 +34,10 @@ use ledger::shared;
 pub use ledger::{
     certificate, command, fingerprint, gateway, governance, invariants, quorum, state,
 };
-pub use liveness::{active, election, fence, lease, suspicion};
+pub use liveness::{active, election, failsafe, fence, lease, suspicion};
 pub use model::{
     attestation, capacity, data, description, domain, exported, grant, health, isolation,
-    jurisdiction, price, reason, report, rights, rollout, selector, source, traffic, usage,
+    jurisdiction, price, reason, report, rights, rollout, selector, source, tenure, traffic, usage,
     workload, zone,
 };
 pub use proof::{audit_report, backup, checkpoint, evidence, known_owners, statement};

@@ -2,6 +2,7 @@
 
 pub mod active;
 pub mod election;
+pub mod failsafe;
 pub mod fence;
 pub mod lease;
 pub mod suspicion;

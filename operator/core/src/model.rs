@@ -17,6 +17,7 @@ pub mod rights;
 pub mod rollout;
 pub mod selector;
 pub mod source;
+pub mod tenure;
 pub mod traffic;
 pub mod usage;
 pub mod workload;

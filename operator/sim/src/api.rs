@@ -105,7 +105,13 @@ impl ApiServer {
         let service = tower::service_fn(move |request: http::Request<Body>| {
             let path = request.uri().path();
             // By the first two they find out whose turn it is, and who they are; in the third the one with a replica notes how far that is.
-            let own = ["/leases", "/secrets", "/federations/hanse"];
+            // Both record their promises.
+            let own = [
+                "/leases",
+                "/secrets",
+                "/federations/hanse",
+                "/hanse-promises",
+            ];
             let acts = !own.iter().any(|it| path.contains(it)) || path.ends_with("/status");
             if acts && request.method() != Method::GET {
                 server.turns.lock().acts(&operator, elapsed());

@@ -71,6 +71,9 @@ pub async fn run(member: &SimulatedMember) {
     if member.scene.with(|seen| seen.databases.is_some()) {
         return keep_database(member, &api).await;
     }
+    if member.scene.with(|seen| seen.is_patient) {
+        return change_patience(member, &api).await;
+    }
     let key = key_of(member);
     let as_person = PatchParams {
         field_manager: Some("kubectl-edit".to_owned()),
@@ -134,6 +137,51 @@ async fn keep_database(member: &SimulatedMember, api: &Api<FederatedWorkload>) {
     }
 }
 
+/// The founder's owner creates its workload, and pins, unpins, moves and edits it until the simulation is calm.
+async fn change_patience(member: &SimulatedMember, api: &Api<FederatedWorkload>) {
+    if !member.founds {
+        return;
+    }
+    let random = &member.orders;
+    let mut first = workload();
+    first.spec.failover.after = random.pick(&[None, None, Some("4s")]).map(str::to_owned);
+    loop {
+        let found = api.get_opt(NAME).await;
+        if matches!(found, Ok(None)) {
+            let _ = api.create(&PostParams::default(), &first).await;
+        }
+        let status = found
+            .ok()
+            .flatten()
+            .and_then(|object| object.status)
+            .unwrap_or_default();
+        let steer = |request: &str| json!({"metadata": {"annotations": {names::ROLLOUT_ANNOTATION: json!(request).to_string()}}});
+        let wish = match random.between(0, 12) {
+            _ if member.scene.with(|seen| seen.calm) => None,
+            0 => Some(steer("pin")),
+            1..=3 => Some(steer("unpin")),
+            4..=6 => Some(
+                json!({"spec": {"failover": {"after": random.pick(&[None, None, Some("2s"), Some("8s"), Some("Never")])}}}),
+            ),
+            7 => status
+                .data
+                .as_ref()
+                .and_then(|data| whim(data, random))
+                .map(|request| as_patch(&request, random)),
+            _ => None,
+        };
+        if let Some(patch) = needed_decision(&status)
+            .map(|request| as_patch(&request, random))
+            .or(wish)
+        {
+            let _ = api
+                .patch(NAME, &PatchParams::default(), &Patch::Merge(patch))
+                .await;
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+}
+
 /// The decision that the status asks for.
 fn needed_decision(status: &FederatedWorkloadStatus) -> Option<Value> {
     let data = status.data.as_ref()?;
@@ -150,6 +198,17 @@ fn needed_decision(status: &FederatedWorkloadStatus) -> Option<Value> {
         let newest = living
             .filter(|copy| copy.as_of.is_some())
             .max_by_key(|copy| &copy.as_of);
+        // This owner cannot make sure that a lost host is off, so it replaces only a host that stops by itself.
+        let has_follower = newest.is_some_and(|copy| copy.state != CopyState::Diverged);
+        let lost = status
+            .failover
+            .as_ref()
+            .filter(|failover| failover.lost_epoch.is_some());
+        if lost.is_some_and(|failover| {
+            !has_follower || failover.pending || failover.after == hanse_crds::NEVER
+        }) {
+            return None;
+        }
         let after_ms =
             newest.and_then(|copy| Some(copy.as_of.as_ref()?.0.as_millisecond() - 1_000));
         let member = newest

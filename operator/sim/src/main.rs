@@ -60,6 +60,9 @@ struct Arguments {
     /// The leader's clock is a year ahead, and no attestation may expire.
     #[arg(long, conflicts_with_all = ["hostile", "data", "gray", "rollout", "quorum"])]
     clock: bool,
+    /// A primary outlasts its lease by patience, pins and promises.
+    #[arg(long, conflicts_with_all = ["hostile", "data", "gray", "rollout", "quorum", "clock"])]
+    patience: bool,
     /// Ends with the first that fails.
     #[arg(long)]
     first: bool,
@@ -86,6 +89,7 @@ fn mutation(text: &str) -> Result<Mutation, String> {
         &Mutation::OF_SLOWNESS,
         &Mutation::OF_ROLLOUTS,
         &Mutation::OF_QUORUMS,
+        &Mutation::OF_TENURES,
     ]
     .concat();
     let known: Vec<_> = all.iter().map(|known| format!("{known:?}")).collect();
@@ -124,6 +128,8 @@ fn main() -> ExitCode {
                         simulation::run_wrong_clock
                     } else if arguments.rollout {
                         simulation::run_rollout
+                    } else if arguments.patience {
+                        simulation::run_with_patience
                     } else if arguments.quorum {
                         simulation::run_with_quorum
                     } else {

@@ -310,6 +310,8 @@ pub fn members(seed: u64, random: &Seeded, scene: &Scene, files: &Path) -> Vec<S
     let is_siege = scene.with(|seen| seen.siege.is_some());
     let count = if is_siege {
         5
+    } else if scene.with(|seen| seen.is_patient) {
+        3
     } else if scene.with(|seen| seen.is_gray) {
         // The fourth member has no vote, so another member relays for it.
         *random.pick(&[3, 4, 4, 4, 5])
@@ -337,9 +339,9 @@ pub fn members(seed: u64, random: &Seeded, scene: &Scene, files: &Path) -> Vec<S
         SimulatedMember {
             name: name.clone(),
             machine: name.clone(),
-            shared: seeded("the operators")
-                .chance(WITH_STANDBY)
-                .then_some("hanse-member"),
+            shared: (seeded("the operators").chance(WITH_STANDBY)
+                || scene.with(|seen| seen.is_patient))
+            .then_some("hanse-member"),
             owner: owner(at),
             attributes: Attributes {
                 jurisdiction: JURISDICTIONS[at % 3].to_owned(),

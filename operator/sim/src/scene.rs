@@ -65,6 +65,8 @@ pub struct Seen {
     pub volumes: Option<Volumes>,
     /// The databases of a simulation with data, whose owners then have no volumes.
     pub databases: Option<Databases>,
+    /// Whether it is a simulation of patience, pins and promises.
+    pub is_patient: bool,
     /// Whether it is a simulation of a gray failure.
     pub is_gray: bool,
     /// In a simulation of a wrong clock, the commands that each member has yet to propose.

@@ -3,6 +3,7 @@
 mod clocks;
 mod gray;
 mod happen;
+mod patience;
 mod siege;
 mod staging;
 mod succession;
@@ -112,6 +113,15 @@ pub fn run_with_quorum(seed: u64, mutation: Option<Mutation>) -> Result<Report, 
     scene.with(|seen| {
         seen.volumes = Some(Volumes::default());
         seen.databases = Some(Databases::new(seed));
+    });
+    simulate(seed, mutation, scene)
+}
+
+/// [`run_with_data`] with one workload whose primary outlasts its lease.
+pub fn run_with_patience(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
+    let scene = Scene::default();
+    scene.with(|seen| {
+        (seen.volumes, seen.is_patient, seen.calm) = (Some(Volumes::default()), true, true);
     });
     simulate(seed, mutation, scene)
 }
@@ -259,6 +269,9 @@ impl Simulation<'_> {
         }
         if self.scene.with(|seen| seen.siege.is_some()) {
             return self.withstand();
+        }
+        if self.scene.with(|seen| seen.is_patient) {
+            return self.outlast_leases();
         }
         if self.scene.with(|seen| seen.volumes.is_some()) {
             return self.keep_data();

@@ -290,11 +290,23 @@ impl Volumes {
             );
             let place = (key, member.to_owned());
             let problem = self.by_place.entry(place.clone()).or_default().problem;
+            let own_epochs = self
+                .primaries
+                .iter()
+                .filter(|((key, _), primary)| *key == place.0 && *primary == member);
+            // A terminating pod belongs to the epoch before its object's.
+            let ending = own_epochs
+                .map(|((_, epoch), _)| *epoch)
+                .max()
+                .filter(|_| object["spec"]["replicas"] == 0);
             let found = running.entry(place).or_default();
             if template["metadata"]["labels"][DATA_LABEL].is_null() {
-                found.writer = object["metadata"]["annotations"][names::EPOCH_ANNOTATION]
-                    .as_str()
-                    .and_then(|it| it.parse().ok());
+                found.writer = ending.or_else(|| {
+                    object["metadata"]["annotations"][names::EPOCH_ANNOTATION]
+                        .as_str()?
+                        .parse()
+                        .ok()
+                });
             } else if template["spec"]["containers"][0]["args"][1] == "--role=primary" {
                 (found.serves, found.orders) = (true, orders(store, deployment));
                 if problem == Some(Problem::NotServed) {

@@ -90,6 +90,7 @@ const fn violations(guard: Mutation) -> &'static [&'static str] {
         | Mutation::WaitForFence
         | Mutation::WaitForStop
         | Mutation::StopSingles
+        | Mutation::KeepPromise
         | Mutation::SeeRemoval => &[" and on ", "while it may run on"],
         Mutation::RequireRemoval => &["and not to be removed there"],
         Mutation::AwaitTurn => &["act at once"],
@@ -193,6 +194,23 @@ fn commits_are_kept_in_fifty_seeds_and_only_with_the_seal() {
     assert!(passed, "{said}");
     for guard in Mutation::OF_QUORUMS {
         assert_is_needed(guard, &["--quorum"], 0..50);
+    }
+}
+
+#[test]
+#[ignore = "`.ci/run seeds` runs it"]
+fn a_primary_outlasts_its_lease_and_has_no_second_copy() {
+    let (passed, said) = simulate(&["--patience", "--seeds", "0..4"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run simulations` runs it"]
+fn three_hundred_seeds_have_two_writers_only_if_a_follower_forgets_its_promise() {
+    let (passed, said) = simulate(&["--patience", "--seeds", "4..300"]);
+    assert!(passed, "{said}");
+    for guard in Mutation::OF_TENURES {
+        assert_is_needed(guard, &["--patience"], 0..50);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Stops the processes of the pod while the mover reads their files (`data.consistency: Paused`).
+//! Stops the processes of the pod while the mover reads their files (`data.consistency: Paused`), and while the pod has no pass.
 
 #![allow(
     clippy::disallowed_methods,
@@ -15,15 +15,60 @@ use std::{
 };
 
 use hanse_mover::Pausable;
+use parking_lot::Mutex;
 use rustix::{
     io::Errno,
-    process::{Pid, Signal, kill_process},
+    process::{Pid, Signal, kill_process, test_kill_process},
 };
+use tracing::info;
 
 use super::others;
 
 /// The time between two looks at a process that was told to stop. A thread stops once its system call has ended.
 const LOOK_EVERY: Duration = Duration::from_micros(500);
+
+/// The causes for which the processes are stopped. They go on only when both have ended.
+struct Causes {
+    is_paused: bool,
+    is_frozen: bool,
+}
+
+/// An earlier fence of this pod may have frozen it, so nothing goes on before the first pass.
+static CAUSES: Mutex<Causes> = Mutex::new(Causes {
+    is_paused: false,
+    is_frozen: true,
+});
+
+/// Stops all processes. The caller repeats that, for the processes that have started since. Returns the processes that stand still, from
+/// the second call on.
+pub(super) fn freeze() -> Vec<Pid> {
+    let mut causes = CAUSES.lock();
+    let mut stopped = others().unwrap_or_default();
+    stopped.retain(|process| causes.is_frozen && is_stopped(*process) && exists(*process));
+    signal_all(Signal::STOP);
+    if !std::mem::replace(&mut causes.is_frozen, true) {
+        info!("pod is fenced: its processes are frozen until the next pass");
+    }
+    stopped
+}
+
+pub(super) fn exists(process: Pid) -> bool {
+    test_kill_process(process) != Err(Errno::SRCH)
+}
+
+pub(super) fn thaw() {
+    let mut causes = CAUSES.lock();
+    if std::mem::take(&mut causes.is_frozen) && !causes.is_paused {
+        signal_all(Signal::CONT);
+        info!("the pod has a pass");
+    }
+}
+
+fn signal_all(signal: Signal) {
+    for process in others().unwrap_or_default() {
+        _ = kill_process(process, signal);
+    }
+}
 
 /// Obeys the mover in a thread, if the host has mounted the mover's store for that.
 pub(super) fn start() -> io::Result<()> {
@@ -41,6 +86,7 @@ impl Pausable for Processes {
     /// Parents stop first, because a parent in `vfork` cannot stop while its child is stopped. A process may have forked meanwhile, so the
     /// list is read until it has no new process.
     fn stop(&self, deadline: Instant) -> bool {
+        CAUSES.lock().is_paused = true;
         let mut seen = BTreeSet::new();
         loop {
             let Ok(mut processes) = others() else {
@@ -58,8 +104,10 @@ impl Pausable for Processes {
     }
 
     fn resume(&self) {
-        for process in others().unwrap_or_default() {
-            _ = kill_process(process, Signal::CONT);
+        let mut causes = CAUSES.lock();
+        causes.is_paused = false;
+        if !causes.is_frozen {
+            signal_all(Signal::CONT);
         }
     }
 }

@@ -26,7 +26,9 @@ impl KeptLease {
     /// A lease that ends at `ends`, on this machine. An error if the machine does not tell its boot.
     pub fn ending_at(ends: Instant, machine: &Environment) -> io::Result<Self> {
         // In this order the stored end is early, not late, if this process stands still between the two clocks.
-        let ends = (machine.boot.since)() + ends.saturating_duration_since(Instant::now());
+        let (booted, now) = ((machine.boot.since)(), Instant::now());
+        let ends = (booted + ends.saturating_duration_since(now))
+            .saturating_sub(now.saturating_duration_since(ends));
         Ok(Self {
             boot: (machine.boot.id)()?,
             ends_ms: u64::try_from(ends.as_millis()).unwrap_or(0),
@@ -36,14 +38,28 @@ impl KeptLease {
     /// When the lease stored in `directory` ends; `None` if it is over, or if none of this boot can be read.
     #[must_use]
     pub fn end(directory: &Path, machine: &Environment) -> Option<Instant> {
+        Self::last_end(directory, machine).filter(|ends| *ends > Instant::now())
+    }
+
+    /// The same also for a lease that is over, because the patience of a workload counts from its end.
+    pub(crate) fn last_end(directory: &Path, machine: &Environment) -> Option<Instant> {
         // Before the other clock is read, for the same reason.
         let now = Instant::now();
-        let text = machine.disk.read(&directory.join(FILE)).ok()?;
-        let kept: Self = serde_json::from_slice(&text).ok()?;
+        let kept = Self::read(directory, machine)?;
         let same_boot = (machine.boot.id)().is_ok_and(|boot| boot == kept.boot);
-        let left = Duration::from_millis(kept.ends_ms).checked_sub((machine.boot.since)());
-        left.filter(|left| same_boot && !left.is_zero())
-            .map(|left| now + left)
+        let ends = now.checked_add(Duration::from_millis(kept.ends_ms))?;
+        ends.checked_sub((machine.boot.since)())
+            .filter(|_| same_boot)
+    }
+
+    /// Whether the last process with this directory ran before a boot, or on another machine.
+    pub(crate) fn is_of_another_boot(directory: &Path, machine: &Environment) -> bool {
+        Self::read(directory, machine)
+            .is_some_and(|kept| (machine.boot.id)().is_ok_and(|boot| boot != kept.boot))
+    }
+
+    fn read(directory: &Path, machine: &Environment) -> Option<Self> {
+        serde_json::from_slice(&machine.disk.read(&directory.join(FILE)).ok()?).ok()
     }
 
     /// Stores it in `directory`, in place of the previous one. It need not survive the machine, so nothing is synced.

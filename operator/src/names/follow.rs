@@ -16,16 +16,22 @@ use hanse_core::{
     per_host::changed_keys,
     slice::Slice,
     statement::Statement,
-    traffic::{Claim, Entry, Routed},
+    traffic::{Claim, Entry, Presence, Routed},
 };
 use imbl::OrdMap;
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::watch,
+    time::{MissedTickBehavior, interval, sleep},
+};
 
 use super::{catalog::Catalog, probes::Probes, verify::Check, zones::name_servers};
 use crate::{settings::Settings, uplink::Uplink};
 
 /// The pause after a request that got no certificate.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
+
+/// The time between two looks at the hosts that run on without a leader.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Ends only with the uplink.
 pub(crate) async fn follow(
@@ -46,6 +52,7 @@ pub(crate) async fn follow(
         doubted: BTreeMap::new(),
         asked: BTreeSet::new(),
         requests: FuturesUnordered::new(),
+        running_on: BTreeSet::new(),
     };
     tokio::select! {
         () = follower.run(published) => {}
@@ -66,6 +73,8 @@ struct Follower<'a> {
     doubted: BTreeMap<WorkloadKey, Claim>,
     /// The workloads with an open request for certificates. No other change waits for these.
     asked: BTreeSet<WorkloadKey>,
+    /// The workloads whose hosts are known to run on, while this member's lease is nearly over.
+    running_on: BTreeSet<WorkloadKey>,
     requests: FuturesUnordered<BoxFuture<'a, (WorkloadKey, Vec<Statement>)>>,
 }
 
@@ -73,6 +82,8 @@ impl Follower<'_> {
     async fn run(&mut self, published: &watch::Sender<Arc<Catalog>>) {
         let (mut slices, mut standing) = (self.uplink.slice(), self.uplink.standing());
         slices.mark_changed();
+        let mut looks = interval(LOOK_EVERY);
+        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 changed = slices.changed() => {
@@ -90,10 +101,43 @@ impl Follower<'_> {
                     self.refresh(key, &[]);
                 },
                 Ok(()) = standing.changed() => {}
+                _ = looks.tick() => if !self.follow_hosts() { continue },
             }
             self.catalog.lease_ends = standing.borrow_and_update().lease_ends;
             published.send_replace(self.catalog.clone().into());
         }
+    }
+
+    /// Updates `running_on`, and returns whether it has changed.
+    fn follow_hosts(&mut self) -> bool {
+        let slice = self.uplink.slice().borrow().clone();
+        let mut running_on = BTreeSet::new();
+        if let Some(slice) = slice.filter(|_| self.uplink.lease_left() < 2 * LOOK_EVERY) {
+            for (key, row) in self
+                .believed
+                .iter()
+                .filter(|(_, row)| row.claim.stops_with_lease)
+            {
+                let own_terms = slice
+                    .placements
+                    .get(key)
+                    .and_then(|placement| placement.terms());
+                let runs_here =
+                    own_terms.is_some_and(|(_, terms)| !self.uplink.permit_left(terms).is_zero());
+                let mut placed = row.hosts.iter().filter(|(_, host)| {
+                    matches!(host.presence, Presence::Heard | Presence::Silent)
+                });
+                if runs_here || placed.any(|(name, _)| self.uplink.permits().runs_on(name)) {
+                    running_on.insert(key.clone());
+                }
+            }
+        }
+        let changed = &running_on ^ &self.running_on;
+        self.running_on = running_on;
+        for key in &changed {
+            self.refresh(key, &[]);
+        }
+        !changed.is_empty()
     }
 
     fn take(&mut self, slice: &Slice) {
@@ -182,7 +226,7 @@ impl Follower<'_> {
             });
             let entry = Entry {
                 route: route.clone(),
-                needs_lease: row.claim.stops_with_lease,
+                needs_lease: row.claim.stops_with_lease && !self.running_on.contains(&key),
                 endpoints: chosen.into_iter().map(|(_, it)| it).collect(),
             };
             self.catalog.directory.insert(row.claim.born, &key, entry);

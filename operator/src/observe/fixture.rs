@@ -106,6 +106,7 @@ pub(crate) fn owned(hosts: BTreeMap<MemberName, HostStanding>) -> OwnedWorkload 
         lineage: None,
         rollout: None,
         drill: None,
+        tenure: None,
         name_reports: BTreeMap::new(),
     }
 }

@@ -1,13 +1,13 @@
 //! `data.rejoin: Automatic`: proposes the resync that a user would otherwise ask for. Each cluster of the owner does so, and the ledger
-//! accepts the first proposal for the epoch of a copy.
+//! accepts the first proposal for the epoch of a copy. It also proposes the return of an application to its source.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use hanse_core::{
-    command::Command,
+    command::{Command, Scheduling},
     data::DataDecision,
     id::{Epoch, MemberName, WorkloadKey},
-    slice::Slice,
+    slice::{OwnedWorkload, Slice},
     state::Outcome,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -21,7 +21,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The longest wait after a rejection. Each proposal is an entry of the ledger.
 const MAX_WAIT: Duration = Duration::from_mins(10);
 
-/// Two reports of different moments can make a healthy database look diverged, so that finding has to last this long.
+/// Two reports of different moments can make a healthy database look diverged, and a source may fail again. So such a finding has to last this long.
 const REPORTED_FOR: Duration = Duration::from_secs(30);
 
 const DECIDED_WITHIN: Duration = Duration::from_secs(20);
@@ -32,8 +32,17 @@ struct DueCopy {
     workload: WorkloadKey,
     member: MemberName,
     epoch: Epoch,
-    /// Whether only a comparison of two reports says that it cannot continue.
-    is_inferred: bool,
+    cause: Cause,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Cause {
+    /// The ledger or the copy's mover says that it cannot continue.
+    Diverged,
+    /// Only a comparison of two reports says so.
+    Inferred,
+    /// It is the current copy of a source whose clients have not moved. The epoch is that of the data.
+    Returns,
 }
 
 /// The last proposal for a copy, or the first look at it.
@@ -53,7 +62,7 @@ pub(super) async fn run(uplink: &Uplink) {
         for copy in slice.as_deref().map(due_copies).unwrap_or_default() {
             let attempt = match earlier.get(&copy).copied() {
                 Some(last @ Attempt { at, wait }) if at.elapsed() < wait => last,
-                None if copy.is_inferred => Attempt {
+                None if copy.cause != Cause::Diverged => Attempt {
                     at: Instant::now(),
                     wait: REPORTED_FOR,
                 },
@@ -98,10 +107,27 @@ fn due_copies(slice: &Slice) -> Vec<DueCopy> {
             workload: key.clone(),
             member: member.clone(),
             epoch,
-            is_inferred: has_log && !is_recorded(member),
+            cause: if has_log && !is_recorded(member) {
+                Cause::Inferred
+            } else {
+                Cause::Diverged
+            },
         }));
+        copies.extend(due_return(slice, key, owned));
     }
     copies
+}
+
+fn due_return(slice: &Slice, key: &WorkloadKey, owned: &OwnedWorkload) -> Option<DueCopy> {
+    let (member, lineage) = (owned.due_return()?, owned.lineage.as_ref()?);
+    let epoch = lineage.epoch_under(slice.members.get(&lineage.source)?.lease.epoch());
+    let is_open = slice.members.get(member)?.attributes.scheduling == Scheduling::default();
+    is_open.then(|| DueCopy {
+        workload: key.clone(),
+        member: member.clone(),
+        epoch,
+        cause: Cause::Returns,
+    })
 }
 
 async fn propose(uplink: &Uplink, copy: &DueCopy) {
@@ -112,16 +138,25 @@ async fn propose(uplink: &Uplink, copy: &DueCopy) {
         workload,
         member,
         epoch,
-        ..
+        cause,
     } = copy;
     let command = Command::DecideData {
         workload: workload.clone(),
-        decision: DataDecision::Rejoin {
-            epoch: *epoch,
-            member: member.clone(),
+        decision: match cause {
+            Cause::Returns => DataDecision::HandOver {
+                epoch: *epoch,
+                member: member.clone(),
+            },
+            Cause::Diverged | Cause::Inferred => DataDecision::Rejoin {
+                epoch: *epoch,
+                member: member.clone(),
+            },
         },
     };
     match timeout(DECIDED_WITHIN, uplink.propose(command)).await {
+        Ok(Ok(Outcome::Accepted { .. })) if *cause == Cause::Returns => {
+            info!(%workload, %member, "an application returns to its source");
+        }
         Ok(Ok(Outcome::Accepted { .. })) => info!(%workload, %member, "a copy rejoins"),
         Ok(Ok(Outcome::Rejected { rejection })) => {
             info!(%workload, %member, %rejection, "a copy cannot rejoin yet");

@@ -34,6 +34,7 @@ use axum::{
 use futures::future::BoxFuture;
 use hanse_core::fence::Question;
 use prometheus::{Registry, TEXT_FORMAT, TextEncoder};
+use serde_json::json;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     sync::watch,
@@ -41,7 +42,10 @@ use tokio::{
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::{passes::Passes, readiness::Readiness};
+use super::{
+    passes::{Asker, EXTENSION_HEADER, Passes},
+    readiness::Readiness,
+};
 use crate::peer::network::{BoxedStream, Listener};
 
 /// Connections served at once. A kubelet and two Prometheus servers need three, and each pod with a fence one. For one more the oldest is
@@ -131,12 +135,21 @@ async fn readyz(State(admin): State<Admin>) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
 }
 
-async fn fence(State(admin): State<Admin>, Query(question): Query<Question>) -> Response {
-    let passes = admin.passes.borrow().clone();
-    let passes = passes.ok_or("this operator is not attached yet");
-    match passes.and_then(|passes| passes.of(&question)) {
-        Ok(pass) => Json(pass).into_response(),
-        Err(why) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),
+async fn fence(
+    State(admin): State<Admin>,
+    Query(question): Query<Question>,
+    Query(asker): Query<Asker>,
+) -> Response {
+    let Some(passes) = admin.passes.borrow().clone() else {
+        return (StatusCode::FORBIDDEN, "this operator is not attached yet\n").into_response();
+    };
+    let answer = passes.of(&question, &asker).await;
+    let header = answer
+        .extension
+        .map(|extension| [(EXTENSION_HEADER, json!(extension).to_string())]);
+    match answer.pass {
+        Ok(pass) => (header, Json(pass)).into_response(),
+        Err(why) => (StatusCode::FORBIDDEN, header, format!("{why}\n")).into_response(),
     }
 }
 

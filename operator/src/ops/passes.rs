@@ -1,20 +1,57 @@
 //! Tells the fences of this cluster's pods whether their workloads may run ([`hanse_core::fence`]).
 
+use std::time::Duration;
+
 use hanse_core::{
     data::Role,
-    fence::{Pass, Question},
-    id::{PrivateKey, PublicKey, WorkloadKey},
+    fence::{Extension, FIRST_ANSWER_WITHIN, Pass, Question},
+    id::{Epoch, PrivateKey, PublicKey, WorkloadKey},
     slice::Slice,
+    state::Keep,
 };
-use tokio::time::Instant;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::Api;
+use serde::Deserialize;
+use tokio::time::timeout;
 
-use crate::uplink::Uplink;
+use crate::{realize::stored_permit, uplink::Uplink};
+
+/// The header of an answer that has the [`Extension`], as JSON.
+pub(crate) const EXTENSION_HEADER: &str = "hanse-extension";
+
+/// A fence waits one second for its answer.
+const READ_WITHIN: Duration = Duration::from_millis(800);
+
+const NO_PLACE: &str = "this workload has no place in this member";
+const NO_LEASE: &str = "this operator does not hold the lease of its member";
 
 /// What an answer needs. Every operator of the member can give one: each holds the member's lease.
 #[derive(Clone)]
 pub struct Passes {
     key: PrivateKey,
     uplink: Uplink,
+    inventories: Option<Api<ConfigMap>>,
+}
+
+/// The fence that asks. A fence of an earlier release gives no name, and gets no extension.
+#[derive(Deserialize)]
+pub(super) struct Asker {
+    fence: Option<String>,
+    /// The epoch of its extension.
+    #[serde(default)]
+    epoch: u64,
+}
+
+pub(super) struct Answer {
+    pub(super) pass: Result<Pass, &'static str>,
+    pub(super) extension: Option<Extension>,
+}
+
+/// The times of an answer.
+#[derive(Default)]
+struct Times {
+    pass: Duration,
+    extension: Option<(Epoch, Duration)>,
 }
 
 impl Passes {
@@ -22,24 +59,138 @@ impl Passes {
     #[must_use]
     pub fn new(key: &PrivateKey, uplink: &Uplink) -> Self {
         let (key, uplink) = (key.clone(), uplink.clone());
-        Self { key, uplink }
+        Self {
+            key,
+            uplink,
+            inventories: None,
+        }
     }
 
-    /// The pass of a workload, or why it has none.
-    pub(super) fn of(&self, question: &Question) -> Result<Pass, &'static str> {
-        let slice = self.uplink.slice().borrow().clone();
-        let own = self.key.public();
-        let is_here = slice.is_some_and(|slice| may_run(&slice, &own, &question.workload));
-        if !is_here {
-            return Err("this workload has no place in this member");
-        }
-        let ends = self.uplink.standing().borrow().lease_ends;
-        let left = ends.map(|ends| ends.saturating_duration_since(Instant::now()));
-        match left.filter(|left| !left.is_zero()) {
-            Some(left) => Ok(Pass::sign(&self.key, question, left)),
-            None => Err("this operator does not hold the lease of its member"),
+    /// With the `ConfigMap`s of the inventories, passes go on without the lease.
+    pub(crate) fn reading(self, inventories: Option<Api<ConfigMap>>) -> Self {
+        Self {
+            inventories,
+            ..self
         }
     }
+
+    /// A process without a slice gives no pass on any terms: a person may have declared its member off.
+    pub(super) async fn of(&self, question: &Question, asker: &Asker) -> Answer {
+        // The lease is read first, so that the slice is at least as new.
+        let (key, lease) = (&question.workload, self.uplink.lease_left());
+        let slice = self.uplink.slice().borrow().clone();
+        let Some((slice, epoch)) = slice
+            .as_deref()
+            .and_then(|slice| Some((slice, epoch_of(slice, key)?)))
+        else {
+            return Answer {
+                pass: Err(NO_PLACE),
+                extension: None,
+            };
+        };
+        if let Some(fence) = &asker.fence {
+            self.uplink
+                .permits()
+                .fences
+                .note(key, fence, Epoch(asker.epoch));
+        }
+        let extend = |epoch, left| {
+            asker
+                .fence
+                .is_some()
+                .then(|| Extension::sign(&self.key, question, epoch, left))
+        };
+        let own = self.uplink.key().public();
+        if !may_run(slice, &own, key) || self.uplink.standing().borrow().revoked {
+            return Answer {
+                pass: Err(NO_PLACE),
+                extension: extend(epoch, None),
+            };
+        }
+        let times = if is_lost(slice, &own) && !lease.is_zero() {
+            // The renewal has overtaken the slice, which may lack a move.
+            Times::default()
+        } else if lease >= slice.federation.timings.lease() / 2 {
+            Times {
+                pass: lease,
+                extension: Some((epoch, self.told_extension(slice, key))),
+            }
+        } else {
+            self.stored_times(slice, key, lease).await
+        };
+        Answer {
+            pass: (!times.pass.is_zero())
+                .then(|| Pass::sign(&self.key, question, times.pass))
+                .ok_or(NO_LEASE),
+            extension: times
+                .extension
+                .and_then(|(epoch, left)| extend(epoch, Some(left))),
+        }
+    }
+
+    /// The extension by a slice that is current. The pods of an orphaned workload run for good.
+    fn told_extension(&self, slice: &Slice, key: &WorkloadKey) -> Duration {
+        match slice.placements.get(key) {
+            Some(placement) => placement
+                .terms()
+                .map_or(Duration::ZERO, |(_, terms)| self.uplink.permit_left(terms)),
+            None if slice
+                .removals
+                .get(key)
+                .is_some_and(|removal| removal.keep == Keep::Everything) =>
+            {
+                Duration::MAX
+            }
+            None => Duration::ZERO,
+        }
+    }
+
+    /// The times by the inventory, because the other operator may have confirmed terms that this operator's slice lacks.
+    async fn stored_times(&self, slice: &Slice, key: &WorkloadKey, lease: Duration) -> Times {
+        let mut times = Times {
+            pass: lease,
+            extension: None,
+        };
+        let placement = slice
+            .placements
+            .get(key)
+            .filter(|placement| placement.orders.tenure.is_some());
+        let Some((maps, placement)) = self.inventories.as_ref().zip(placement) else {
+            return times;
+        };
+        let Ok(Some(permit)) = timeout(READ_WITHIN, stored_permit(maps, key)).await else {
+            return times;
+        };
+        // A lease that has returned during the read says nothing about this slice.
+        if self.uplink.lease_left() > lease {
+            return times;
+        }
+        let terms = permit.terms.as_ref().filter(|_| !placement.prepared);
+        times.extension = terms.map(|(epoch, terms)| (*epoch, self.uplink.permit_left(terms)));
+        let left = match times.extension {
+            Some((_, left)) => left,
+            None if permit.follows => Duration::MAX,
+            None => Duration::ZERO,
+        };
+        times.pass = lease.max(left.min(FIRST_ANSWER_WITHIN));
+        times
+    }
+}
+
+/// The entry that last changed this member's row for a workload, or its terms.
+fn epoch_of(slice: &Slice, key: &WorkloadKey) -> Option<Epoch> {
+    let placed = slice
+        .placements
+        .get(key)
+        .map(|row| row.terms().map_or(row.epoch, |(epoch, _)| epoch));
+    placed.max(slice.removals.get(key).map(|row| row.epoch))
+}
+
+fn is_lost(slice: &Slice, own: &PublicKey) -> bool {
+    slice
+        .members
+        .values()
+        .any(|row| row.key == *own && !row.lease.is_held())
 }
 
 /// Whether a copy of a workload may run in the member with the key `own` while that holds its lease.

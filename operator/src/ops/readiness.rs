@@ -104,7 +104,7 @@ pub async fn keep(
     while stop.run_until_cancelled(look.tick()).await.is_some() {
         let slice = uplink.slice().borrow().clone();
         let ends = uplink.standing().borrow().lease_ends;
-        let over = ends.unwrap_or(started).elapsed();
+        let over = ends.map_or(started, |ends| ends.max(started)).elapsed();
         let facts = Facts {
             timings: slice.map(|slice| slice.federation.timings),
             lease_over: Some(over).filter(|over| !over.is_zero()),

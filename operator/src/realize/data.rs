@@ -20,6 +20,7 @@ use super::{
     objects::{Objects, inventories::Inventories},
     source::Sources,
     state::Workloads,
+    tenure::Tenures,
 };
 use crate::cluster::{Cluster, agenda::Agenda};
 
@@ -32,5 +33,6 @@ pub(super) struct Copies<'a> {
     pub(super) objects: &'a Objects,
     pub(super) inventories: &'a Inventories<'a>,
     pub(super) sources: &'a Sources<'a>,
+    pub(super) tenures: &'a Tenures<'a>,
     pub(super) workloads: &'a Workloads,
 }

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -12,9 +12,9 @@ use hanse_core::{
     slice::Slice,
     workload::ManifestId,
 };
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
-use super::objects::id::ObjectId;
+use super::objects::{id::ObjectId, inventory::Inventory};
 use crate::{cluster::agenda::Next, uplink::Uplink};
 
 /// The pause before a round waits again for an attached uplink, for the lease, or for another workload.
@@ -36,8 +36,29 @@ impl Ledger<'_> {
     /// Whether the workloads that stop with this member's lease may run. A new process inherits the lease of its predecessor on this
     /// machine. Without a predecessor it has no lease until its first heartbeat is acknowledged, whatever the ledger says.
     pub(super) fn holds_lease(self) -> bool {
-        let ends = self.uplink.standing().borrow().lease_ends;
-        ends.is_some_and(|ends| ends > Instant::now())
+        !self.uplink.lease_left().is_zero()
+    }
+
+    /// Whether the slice still places the workload here. A process without a slice believes its inventories, except after a boot.
+    pub(super) fn still_hosts(self, key: &WorkloadKey) -> bool {
+        match self.slice() {
+            Some(slice) => slice
+                .placements
+                .get(key)
+                .is_some_and(|placement| !placement.prepared),
+            None => !self.uplink.permits().has_booted.load(Ordering::Relaxed),
+        }
+    }
+
+    /// For how much longer the pods of a workload may run on without the lease. Nothing starts without it.
+    pub(super) fn permit_left(self, key: &WorkloadKey, inventory: &Inventory) -> Duration {
+        let terms = inventory
+            .permit
+            .as_ref()
+            .and_then(|permit| permit.terms.as_ref());
+        terms
+            .filter(|_| self.still_hosts(key))
+            .map_or(Duration::ZERO, |(_, terms)| self.uplink.permit_left(terms))
     }
 
     /// The objects among `ids` that other workloads of the same tenant want here.

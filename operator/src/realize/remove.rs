@@ -1,8 +1,9 @@
 //! Takes a workload out of this host, and confirms that to the ledger.
 //!
 //! [`waves`] deletes the objects in order. [`stop`] stops workloads when this member's lease ends, and [`strays`] asks the ledger for the
-//! removal of workloads that it has lost. These two run beside the rounds.
+//! removal of workloads that it has lost. These two run beside the rounds. [`leave`] handles the objects that outlive a deletion.
 
+mod leave;
 pub(super) mod stop;
 pub(super) mod strays;
 pub(super) mod waves;
@@ -40,6 +41,7 @@ use super::{
     source::Sources,
     state::Workloads,
     status::{Reporter, findings::WATCH_FAILED},
+    tenure::Tenures,
 };
 use crate::{
     authors::Authors,
@@ -59,12 +61,16 @@ pub(super) struct Remover<'a> {
     pub(super) reporter: &'a Reporter<'a>,
     pub(super) bundles: &'a Bundles<'a>,
     pub(super) guests: &'a Guests<'a>,
+    pub(super) tenures: &'a Tenures<'a>,
     pub(super) sources: &'a Sources<'a>,
 }
 
 impl Remover<'_> {
     /// Removes the objects that the inventory names, then confirms the removal to the ledger.
     pub(super) async fn remove(&self, key: &WorkloadKey, removal: Removal) -> Next {
+        if removal.erases {
+            return Box::pin(self.erase(key, removal)).await;
+        }
         let inventory = match self.inventories.for_removal(key).await {
             Ok(inventory) => inventory,
             Err(error) => {
@@ -114,6 +120,7 @@ impl Remover<'_> {
             info!(workload = %key, "removed");
         }
         self.authors.forget(key);
+        self.ledger.uplink.permits().fences.forget(key);
         self.ledger.confirm_removal(key, removal.epoch).await
     }
 
@@ -215,6 +222,7 @@ impl Remover<'_> {
             // Before the first object loses its marks: afterwards nobody knows that it was to stay.
             namespace::keep(&self.cluster.client, &made).await?;
         }
+        Box::pin(self.make_plain(key, &inventory, removal)).await?;
         let removed = remove(self.objects, key, &terms, &mut inventory, &all).await;
         // The next round of this removal needs no state but its certificate.
         self.workloads.forget(key);
@@ -223,6 +231,9 @@ impl Remover<'_> {
         if let Some(observed) = inventory.source.as_ref().filter(|_| pending.is_empty()) {
             let waits = Box::pin(self.sources.leave(key, observed, removal)).await?;
             pending.extend(waits.map(|cause| format!("waiting: {cause}")));
+        }
+        if pending.is_empty() {
+            pending.extend(self.await_fences(key, removal).await?);
         }
         for left in &left {
             info!(workload = %key, left, "object retained");

@@ -1,7 +1,10 @@
 //! Deletes single pods, so that their controllers make them again: a pod that is stuck on an old template, and a pod that the owner names.
 
 use hanse_core::{
-    health::{Health, has_outdated_pods, labels_of_pods, stuck_in_database, stuck_in_set},
+    health::{
+        Health, has_outdated_pods, is_stuck_for_long, labels_of_pods, stuck_in_database,
+        stuck_in_set,
+    },
     id::WorkloadKey,
     slice::AssignedPlacement,
 };
@@ -75,10 +78,13 @@ impl Restarts<'_> {
         };
         let which = ListParams::default().labels(&selector);
         let pods = self.objects.pods(&id.namespace, &which).await?;
+        let now = self.cluster.clock.now().0.as_second();
         let stuck = if is_set {
-            stuck_in_set(object, &pods, self.cluster.clock.now().0.as_second())
+            stuck_in_set(object, &pods, now)
         } else {
+            // Each change of the role or of the synchronous set changes the object too, just while its pod restarts.
             stuck_in_database(object, &pods, names::FIELD_MANAGER)
+                .filter(|pod| is_stuck_for_long(pod, now))
         };
         match stuck {
             Some(pod) => self.delete(pod, "it is stuck on an old template").await,

@@ -24,16 +24,28 @@ use super::{
     inputs::Inputs,
     ledger::{LOOK_AGAIN, Ledger},
     objects::{inventories::Inventories, inventory::Inventory, live::Live},
-    remove::Remover,
+    remove::{Remover, stop::Stopper},
     restarts::{Restarts, ordered_objects},
     source::Sources,
     state::{Workloads, chore::Chore, copy::Target, exposure::RESOLVE_EVERY},
-    status::{Reporter, findings::WATCH_FAILED},
+    status::{
+        Reporter,
+        findings::{Findings, WATCH_FAILED},
+    },
+    tenure::Tenures,
 };
-use crate::{cluster::agenda::Next, seal::SealError};
+use crate::{
+    cluster::{CallError, agenda::Next},
+    seal::SealError,
+};
 
 /// How soon a guest over a limit is checked again: another workload of its owner may have left.
 const COUNT_AGAIN: Duration = Duration::from_secs(5);
+
+/// How soon a host looks again whether its fences have the new terms.
+const CONFIRM_AGAIN: Duration = Duration::from_secs(1);
+
+const PROMISE_RUNS: &str = "the end of this member's promise to the former primary";
 
 pub(super) struct Rounds<'a> {
     pub(super) ledger: Ledger<'a>,
@@ -45,6 +57,8 @@ pub(super) struct Rounds<'a> {
     pub(super) host: &'a Host<'a>,
     pub(super) copies: &'a Copies<'a>,
     pub(super) sources: &'a Sources<'a>,
+    pub(super) tenures: &'a Tenures<'a>,
+    pub(super) stopper: &'a Stopper<'a>,
     pub(super) gates: &'a Gates<'a>,
     pub(super) restarts: &'a Restarts<'a>,
     pub(super) remover: &'a Remover<'a>,
@@ -77,7 +91,8 @@ impl Rounds<'_> {
             return Next::Retry;
         }
         let moves_away = match placement {
-            Some(placement) => placement.prepared,
+            // A primary that was replaced while it was lost has to stop at once.
+            Some(placement) => placement.prepared && placement.role != Some(Role::Diverged),
             None => removal.is_some_and(|removal| !removal.deleted && !removal.stops),
         };
         let has_old_record = slice.old_records.contains_key(key);
@@ -95,10 +110,10 @@ impl Rounds<'_> {
         match (placement, removal) {
             // Later primaries wait for this confirmation, so it is due also if the placement is refused.
             (Some(placement), Some(removal)) if placement.role == Some(Role::Diverged) => {
-                Box::pin(self.realize(&slice, key, placement)).await;
+                Box::pin(self.keep_tenure(&slice, key, placement)).await;
                 self.copies.confirm_demotion(key, removal).await
             }
-            (Some(placement), _) => Box::pin(self.realize(&slice, key, placement)).await,
+            (Some(placement), _) => Box::pin(self.keep_tenure(&slice, key, placement)).await,
             (None, Some(removal)) => self.remover.remove(key, removal).await,
             // A workload without a row in the slice is not deleted.
             (None, None) => {
@@ -106,6 +121,43 @@ impl Rounds<'_> {
                 Next::Done
             }
         }
+    }
+
+    /// Realizes a placement between the steps of its tenure. These are due also if the placement is refused.
+    async fn keep_tenure(
+        &self,
+        slice: &Slice,
+        key: &WorkloadKey,
+        placement: &AssignedPlacement,
+    ) -> Next {
+        let steps = async {
+            let promised = self.tenures.promised_for(key, placement).await?;
+            if !promised.is_zero() {
+                let findings = Findings {
+                    waiting: Some(PROMISE_RUNS.to_owned()),
+                    ..Findings::default()
+                };
+                self.reporter
+                    .applied(key, placement, &findings, Vec::new())
+                    .await;
+                return Ok(Next::After(promised));
+            }
+            self.tenures.store(key, placement).await?;
+            self.stopper.undo(key, placement).await;
+            let next = Box::pin(self.realize(slice, key, placement)).await;
+            // The first round has only now made the inventory.
+            self.tenures.store(key, placement).await?;
+            let is_confirmed = self.tenures.confirm(slice, key, placement).await?;
+            Ok(match next {
+                Next::After(wait) if !is_confirmed => Next::After(wait.min(CONFIRM_AGAIN)),
+                Next::Done if !is_confirmed => Next::After(CONFIRM_AGAIN),
+                next => next,
+            })
+        };
+        steps.await.unwrap_or_else(|error: CallError| {
+            warn!(workload = %key, %error, "cannot keep the terms of a failover, retrying");
+            Next::Retry
+        })
     }
 
     /// Verifies, builds, applies and reports a placement.
@@ -249,9 +301,16 @@ impl Rounds<'_> {
         if may_pass { Next::Retry } else { Next::Done }
     }
 
-    /// Reports a stopped placement. The next round is due soon, because a heartbeat may be acknowledged just after the lease has ended.
+    /// Reports a placement that has stopped. The next round is due soon, because a heartbeat may be acknowledged just after the lease has ended.
     fn await_lease(&self, key: &WorkloadKey, placement: &AssignedPlacement) -> Next {
-        self.reporter.stopped(key, placement);
+        let runs_on = self
+            .inventories
+            .lock()
+            .get(key)
+            .is_some_and(|known| !self.ledger.permit_left(key, known).is_zero());
+        if !runs_on {
+            self.reporter.stopped(key, placement);
+        }
         Next::After(LOOK_AGAIN)
     }
 }

@@ -28,6 +28,7 @@ use super::{
     source::Sources,
     state::Workloads,
     status::Reporter,
+    tenure::Tenures,
     trial::Trials,
 };
 use crate::{
@@ -111,6 +112,20 @@ pub async fn run(
         live,
         workloads,
     };
+    let tenures = &Tenures {
+        cluster,
+        ledger,
+        objects,
+        inventories,
+    };
+    let stopper = &Stopper {
+        ledger,
+        objects,
+        live,
+        sources,
+        inventories,
+        stops: Mutex::default(),
+    };
     let remover = &Remover {
         cluster,
         ledger,
@@ -124,6 +139,7 @@ pub async fn run(
         reporter,
         bundles,
         guests,
+        tenures,
         sources,
     };
     let copies = &Copies {
@@ -134,6 +150,7 @@ pub async fn run(
         objects,
         inventories,
         sources,
+        tenures,
         workloads,
     };
     let host = &Host {
@@ -180,6 +197,8 @@ pub async fn run(
         host,
         copies,
         sources,
+        tenures,
+        stopper,
         gates,
         restarts,
         remover,
@@ -207,13 +226,6 @@ pub async fn run(
         terms,
         authors,
         live,
-        inventories,
-    };
-    let stopper = &Stopper {
-        ledger,
-        objects,
-        live,
-        sources,
         inventories,
     };
 

@@ -22,6 +22,7 @@ use super::{
     objects::{
         Objects,
         applier::Bindings,
+        claims,
         hold::Holder,
         id::ObjectId,
         inventory::Observed,
@@ -100,7 +101,10 @@ impl Sources<'_> {
         };
         let serves = verified.placement().role.is_some_and(Role::serves);
         built.verified.set_observed(observed.clone());
-        let pending = self.observe(key, &observed, built).await;
+        let mut pending = self.observe(key, &observed, built).await;
+        if let Ok(cause) = pending {
+            pending = self.stop_harmful_mover(built, serves, cause).await;
+        }
         // A follower's mover would overwrite the files of running pods, and copies need a hold that works.
         if !matches!(pending, Ok(None)) && (observed.runs || !serves) {
             built
@@ -108,6 +112,41 @@ impl Sources<'_> {
                 .extend(built.objects.drain(..).map(|object| object.id));
         }
         Some(Prepared { observed, pending })
+    }
+
+    /// Stops a mover that keeps a deleted claim alive, or that follows while the hold is unproven. Returns the cause of the round's wait.
+    async fn stop_harmful_mover(
+        &self,
+        built: &Built<'_>,
+        serves: bool,
+        cause: Option<String>,
+    ) -> Result<Option<String>, CallError> {
+        let Some(mover) = built.objects.iter().find(|built| is_mover(&built.object)) else {
+            return Ok(cause);
+        };
+        let volumes = mover.object["spec"]["template"]["spec"]["volumes"]
+            .as_array()
+            .cloned()
+            .unwrap_or_default();
+        let claims = claims::list(self.objects, &mover.id.namespace)
+            .await?
+            .into_iter();
+        let mut deleted = claims.filter_map(|claim| claim.deletion_timestamp.and(claim.name));
+        let deleted = deleted.find(|name| {
+            volumes
+                .iter()
+                .any(|volume| volume["persistentVolumeClaim"]["claimName"] == *name)
+        });
+        let runs = self
+            .live
+            .get(&mover.id)
+            .is_some_and(|live| live["spec"]["replicas"] != 0);
+        if runs && (deleted.is_some() || cause.is_some() && !serves) {
+            self.objects
+                .merge(&mover.id, &mover.version, &json!({"spec": {"replicas": 0}}))
+                .await?;
+        }
+        Ok(cause.or_else(|| deleted.map(|name| format!("the deletion of claim '{name}'"))))
     }
 
     async fn observe(
@@ -173,8 +212,6 @@ impl Sources<'_> {
         holder: &Holder<'_>,
         built: &mut Built<'_>,
     ) -> Result<(), CallError> {
-        let is_mover =
-            |object: &Value| !object["spec"]["selector"]["matchLabels"][DATA_LABEL].is_null();
         let serves = built.verified.placement().role.is_some_and(Role::serves);
         let Some(mover) = built
             .objects
@@ -252,6 +289,18 @@ impl Sources<'_> {
         }
     }
 
+    /// Opens a hold that only the end of the lease has closed.
+    pub(super) async fn resume(
+        &self,
+        key: &WorkloadKey,
+        observed: &Observed,
+    ) -> Result<Option<String>, CallError> {
+        match self.holder(key, observed) {
+            Some(holder) => holder.open(false).await,
+            None => Ok(None),
+        }
+    }
+
     /// Leaves the application to its tool, after the removal of the mover. Only a deletion opens the hold, because the ledger accepts a
     /// deletion only while the source has the newest data.
     pub(super) async fn leave(
@@ -293,6 +342,10 @@ impl Sources<'_> {
             hold: observed.hold.as_ref()?,
         })
     }
+}
+
+fn is_mover(object: &Value) -> bool {
+    !object["spec"]["selector"]["matchLabels"][DATA_LABEL].is_null()
 }
 
 /// The applier gets its rights with its first object, and the hold comes before that object.

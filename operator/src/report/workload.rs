@@ -8,6 +8,7 @@ use hanse_core::{
     jurisdiction::objection,
     schedule::Exclusions,
     slice::{HostStanding, HostState, OwnedWorkload, PlacementPhase, PlacementReport, Slice},
+    tenure::Terms,
     workload::{Mode, WorkloadSpec},
 };
 use hanse_crds::{
@@ -22,7 +23,7 @@ use super::{
     data, drill,
     federation::WAS_REVOKED,
     number::{count, length, small, some_names},
-    rollout, source,
+    rollout, source, tenure,
 };
 use crate::observe::Problem;
 
@@ -77,6 +78,15 @@ impl Question<'_> {
             None => {
                 "no leader with a quorum answers this member; the workload is proposed when one does"
             }
+            Some(owned)
+                if owned
+                    .tenure
+                    .as_ref()
+                    .is_some_and(|tenure| tenure.offered != Terms::default()) =>
+            {
+                "no leader with a quorum answers this member: this workload runs on for `status.failover.after`, and while all its followers \
+                 promise not to start; nothing is moved or deleted"
+            }
             Some(owned) if owned.spec.stops_with_lease() => {
                 "no leader with a quorum answers this member: this workload stops in every member that no quorum answers, nothing is \
                  moved or deleted"
@@ -114,6 +124,7 @@ pub(super) fn status(
         fill(&mut status, question.slice, owned);
         status.data = data::status(question.slice, question.key, owned, now);
         status.last_drill = owned.drill.as_deref().map(drill::status);
+        status.failover = tenure::status(question.slice, owned);
         status.rollout = rollout::status(question.key, owned);
     }
     let findings = match &owned {
@@ -362,6 +373,8 @@ fn findings(
         failed_start: data::failed_start(slice, question.key, owned),
     });
     let of_data = data::protection(question.key, owned, &status.excluded);
+    let of_data = tenure::set_aside(question.key, owned)
+        .or_else(|| Finding::worse(of_data, tenure::unconfirmed(owned)));
     findings.extend(Finding::worse(
         of_data,
         source::protection(owned, question.problem),

@@ -11,6 +11,7 @@ use hanse_core::{
     inspection::{Denial, Reply, SignedRequest},
     slice::{Reports, Slice},
     state::{Outcome, Succession},
+    tenure::Terms,
     traffic::NameReport,
     trial::{Trial, Tried},
     workload::WorkloadSpec,
@@ -24,6 +25,7 @@ use tokio::{
 use super::{
     attach::LocalVoter,
     calls::{AskedTrial, Calls, OpenCalls},
+    permits::Permits,
     proofs::Assurance,
     requests::{AskError, OpenRequests, Requests},
 };
@@ -125,6 +127,7 @@ pub(super) struct Own {
     pub(super) looking_up: Semaphore,
     /// Ends the open stream.
     pub(super) doubt: Notify,
+    pub(super) permits: Permits,
 }
 
 /// A command that waits to be sent.
@@ -290,6 +293,28 @@ impl Uplink {
     #[must_use]
     pub fn standing(&self) -> watch::Receiver<UplinkStanding> {
         self.standing.clone()
+    }
+
+    /// The state on which this member's workloads outlast its lease.
+    pub(crate) fn permits(&self) -> &Permits {
+        &self.own.permits
+    }
+
+    /// The rest of this member's lease.
+    pub(crate) fn lease_left(&self) -> Duration {
+        let ends = self.standing.borrow().lease_ends;
+        ends.map_or(Duration::ZERO, |ends| {
+            ends.saturating_duration_since(Instant::now())
+        })
+    }
+
+    /// For how much longer a workload with these terms may run here.
+    pub(crate) fn permit_left(&self, terms: &Terms) -> Duration {
+        let standing = *self.standing.borrow();
+        if standing.revoked {
+            return self.lease_left();
+        }
+        self.own.permits.left(terms, standing.lease_ends)
     }
 
     /// What this member can say of the ledger without believing the leader.

@@ -24,6 +24,7 @@ use super::{
     feed::Feed,
     handle::{LOOKUPS_AT_ONCE, Lanes, Own, OwnCapacity, OwnNameReports, Uplink},
     leader::StreamLeader,
+    permits::Permits,
     proofs::Proofs,
     refusals::Refusals,
     route::Route,
@@ -43,7 +44,13 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
         let membership = settings.membership.borrow();
         (membership.federation, membership.timings)
     };
+    // The lease of an earlier process may be over already.
+    let started = settings
+        .lease_ends
+        .into_iter()
+        .fold(Instant::now(), Instant::min);
     let (uplink, ends) = Uplink::new(Own {
+        permits: Permits::new(started),
         membership: settings.membership.clone(),
         peers: settings.peers.clone(),
         local: settings.local.clone(),
@@ -56,7 +63,6 @@ pub fn start(settings: UplinkSettings, stop: CancellationToken) -> (Uplink, Join
         ends.pending,
         settings.metrics.clone(),
     );
-    let started = Instant::now();
     let left = settings
         .lease_ends
         .and_then(|end| end.checked_duration_since(started));

@@ -351,17 +351,18 @@ impl SeatKeeper {
         let small = MAX_STRANGER_MESSAGE_BYTES;
         let few = federation.clone().max_decoding_message_size(small);
         let reachability = ReachabilityService::new(self.peers.clone(), self.uplink.slice());
+        let voters = self.membership.now().voters.into_iter();
+        let known: BTreeSet<PublicKey> = voters.map(|voter| voter.key).collect();
+        let members = MemberKeys::new(known);
         let services = Services {
             // A replica may know from its log alone who votes, and has to answer.
             strangers: Routes::new(few).add_service(raft.clone().max_decoding_message_size(small)),
             members: Routes::new(federation.max_decoding_message_size(MAX_MESSAGE_BYTES))
                 .add_service(raft)
+                .add_service(self.uplink.permits().mailbox.service(members.clone()))
                 .add_service(ReachabilityServer::new(reachability)),
             is_voter: self.known_voters().0,
         };
-        let voters = self.membership.now().voters.into_iter();
-        let known: BTreeSet<PublicKey> = voters.map(|voter| voter.key).collect();
-        let members = MemberKeys::new(known);
         tasks.spawn(follow_members(ledger.clone(), members.clone()));
         let (credentials, stopping) = (self.credentials.clone(), stop.clone());
         let refusals = self.metrics.refusals.clone();

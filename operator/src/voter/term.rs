@@ -183,6 +183,14 @@ impl<'a> Term<'a> {
         if !leases.is_empty() {
             self.propose(Command::FenceHardStops { leases }).await?;
         }
+        let state = self.leader.ledger().state();
+        let tenures = self
+            .leader
+            .state
+            .lessor(|lessor| lessor.lapses_due(now, &state));
+        if !tenures.is_empty() {
+            self.propose(Command::Lapse { tenures }).await?;
+        }
         let due = self.leader.state.lessor(|lessor| lessor.fence_due(now));
         if due.is_empty() {
             Ok(())

@@ -145,6 +145,7 @@ impl Fleet {
             rollout: None,
             restarts: None,
             drill: None,
+            tenure: None,
             longest_grace: 30,
         };
         self.state.workloads.insert(key, workload);

@@ -6,7 +6,10 @@ use hanse_core::{
 };
 use hanse_crds::{
     ConditionStatus, CopyState, CopyStatus, DataStatus, FederatedWorkloadStatus, PlacementState,
-    condition::{LEFT_BEHIND, PLACED, PROTECTED, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING},
+    condition::{
+        LEFT_BEHIND, PLACED, PROTECTED, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TERMS_PENDING,
+        WRITES_SET_ASIDE,
+    },
 };
 use k8s_openapi::jiff::Timestamp;
 
@@ -80,8 +83,11 @@ fn lacking_objects(status: &FederatedWorkloadStatus) -> Option<String> {
 /// Whether a follower has a current copy of the data.
 fn is_copied(status: &FederatedWorkloadStatus) -> bool {
     let mut conditions = status.conditions.iter();
-    conditions.any(|row| row.type_ == PROTECTED && row.status == ConditionStatus::True)
-        || lacking_objects(status).is_some()
+    conditions.any(|row| {
+        row.type_ == PROTECTED
+            && (row.status == ConditionStatus::True
+                || [TERMS_PENDING, WRITES_SET_ASIDE].contains(&&*row.reason))
+    }) || lacking_objects(status).is_some()
 }
 
 pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<Plan, String> {

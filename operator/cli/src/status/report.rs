@@ -1,9 +1,9 @@
 //! What `-o json` prints and what the screen shows: the objects and the findings about them.
 
 use hanse_crds::{
-    Condition, ConditionStatus, DrillStatus, Exclusion, FederatedWorkload, Fencing, Lease, Member,
-    PlacementMode, PlacementState, PlacementStatus, RolloutPhase, RolloutStatus, StandbyStatus,
-    Survives,
+    Condition, ConditionStatus, DrillStatus, Exclusion, FailoverStatus, FederatedWorkload, Fencing,
+    Lease, Member, PlacementMode, PlacementState, PlacementStatus, RolloutPhase, RolloutStatus,
+    StandbyStatus, Survives,
     condition::{
         COMPLIANT, DELETED_ELSEWHERE, PLACED, PROGRESSING, PROTECTED, READY, RECOVERING, STALLED,
         SURVIVABLE,
@@ -93,6 +93,8 @@ pub(crate) struct WorkloadRow {
     pub(super) rollout: Option<RolloutStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_drill: Option<DrillStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) failover: Option<FailoverStatus>,
 }
 
 /// A condition, made fit to be read.
@@ -171,6 +173,23 @@ fn lost(members: &[Member]) -> Vec<LostMember> {
     .collect()
 }
 
+fn pin_of(workload: &FederatedWorkload) -> Option<String> {
+    let failover = workload
+        .status
+        .as_ref()?
+        .failover
+        .as_ref()
+        .filter(|failover| failover.pinned)?;
+    let (host, namespace, name) = (
+        clean(&failover.host),
+        workload.namespace()?,
+        workload.name_any(),
+    );
+    Some(format!(
+        "is pinned to {host}, and does not fail over by itself until `kubectl hanse unpin {namespace}/{name}`"
+    ))
+}
+
 impl WorkloadRow {
     pub(crate) fn of(workload: &FederatedWorkload, now: Timestamp) -> Self {
         let status = workload.status.clone().unwrap_or_default();
@@ -199,7 +218,7 @@ impl WorkloadRow {
                     clean(&found.message)
                 )
             });
-        let at_risk = lacks_copy.or(at_risk);
+        let at_risk = lacks_copy.or_else(|| pin_of(workload)).or(at_risk);
         let protected = protected.map(|it| it.status == ConditionStatus::True);
         let generation = workload.metadata.generation;
         let (asked, has) = (workload.spec.failover.standby, status.standbys.len());
@@ -225,6 +244,7 @@ impl WorkloadRow {
             fencing: status.fencing,
             epoch: status.epoch,
             last_drill: status.last_drill,
+            failover: status.failover,
             at_risk,
             healthy: because.is_none(),
             observed: generation.is_none() || status.observed_generation >= generation,

@@ -285,6 +285,12 @@ fn survival(row: &WorkloadRow) -> Cell {
     };
     let data = if row.protected == Some(false) {
         ", unprotected"
+    } else if row
+        .failover
+        .as_ref()
+        .is_some_and(|failover| failover.after == hanse_crds::NEVER)
+    {
+        ", by hand"
     } else {
         ""
     };

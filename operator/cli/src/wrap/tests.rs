@@ -9,6 +9,7 @@ fn wrap(text: &str, namespace: Option<&str>) -> Result<(Vec<Value>, Vec<String>)
 
 fn arguments() -> Wrap {
     Wrap {
+        failover_after: None,
         name: "web".to_owned(),
         filename: Vec::new(),
         mode: Mode::Divided,

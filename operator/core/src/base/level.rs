@@ -143,6 +143,12 @@ impl Level {
     /// A drill ends with its return, and the ledger keeps its result.
     pub const DRILL_RESULTS: Self = Self(5);
 
+    /// The host of a `Single` may outlast its lease, on the terms of a [`Tenure`](crate::tenure::Tenure).
+    pub const TENURES: Self = Self(5);
+
+    /// The ledger remembers the former copies of data, and their owner may have them erased.
+    pub const FORMER_COPIES: Self = Self(5);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(5);
 

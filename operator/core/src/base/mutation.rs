@@ -60,6 +60,8 @@ pub enum Mutation {
     CheckRevision,
     /// A follower replaces a lost primary only with the highest position of the whole synchronous set.
     CheckSeal,
+    /// A follower starts only when its promises to the former primary have run out.
+    KeepPromise,
 }
 
 impl Mutation {
@@ -83,6 +85,9 @@ impl Mutation {
 
     /// The faults that only a database with `data.commit: Quorum` brings to light.
     pub const OF_QUORUMS: [Self; 1] = [Self::CheckSeal];
+
+    /// The faults that only a primary which outlasts its lease brings to light.
+    pub const OF_TENURES: [Self; 1] = [Self::KeepPromise];
 
     /// All other faults.
     pub const ALL: [Self; 13] = [

@@ -31,6 +31,7 @@ use crate::{
     shared,
     state::{Lease, Removal, Seat, State, Succession},
     suspicion::Suspects,
+    tenure::Terms,
     timings::Timings,
     traffic::{NameReport, Routed},
     workload::{ManifestId, Share, is_default},
@@ -236,6 +237,20 @@ pub struct AssignedPlacement {
     /// The restarts that the owner asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<Box<Restarts>>,
+}
+
+impl AssignedPlacement {
+    /// The terms on which this host runs a `Single`, with the entry that last changed them or the placement. `None` in a standby.
+    #[must_use]
+    pub fn terms(&self) -> Option<(Epoch, &Terms)> {
+        let tenure = &self
+            .orders
+            .tenure
+            .as_ref()
+            .filter(|_| !self.prepared)?
+            .tenure;
+        Some((self.epoch.max(tenure.epoch), &tenure.offered))
+    }
 }
 
 /// A placement without a valid proof, which every host refuses.

@@ -18,6 +18,7 @@ use crate::{
     level::Level,
     reason::Reason,
     rollout::{Steering, Verdict},
+    tenure::Lapse,
     timings::Timings,
     usage::{Amounts, Month, Totals},
     workload::{GroupKind, ManifestId, Share, Versions, WorkloadSpec, is_default},
@@ -229,6 +230,20 @@ pub enum Command {
         /// The epoch of the pending removal.
         epoch: Epoch,
     },
+    /// The issuer, the host of a `Single`, counts on no earlier terms than those of `epoch`, and neither do its fences.
+    ConfirmTerms {
+        /// Which workload.
+        workload: WorkloadKey,
+        /// The epoch of the tenure's terms.
+        epoch: Epoch,
+    },
+    /// The issuer's owner has a member of another owner delete the claims that a deleted workload left there.
+    EraseCopy {
+        /// Which workload.
+        workload: WorkloadKey,
+        /// The member with the claims.
+        member: MemberName,
+    },
     /// The issuer, a host, has objects of this workload without a placement: after a recovery, the ledger may lack that decision.
     Stray {
         /// Which workload.
@@ -390,6 +405,11 @@ pub enum Command {
         /// Members, each with the epoch of the lease that is meant.
         leases: BTreeSet<(MemberName, Epoch)>,
     },
+    /// The leader: the lost hosts of these workloads have had their patience, or also the time to stop.
+    Lapse {
+        /// Workloads, each with the entry that ended the lease of its host.
+        tenures: BTreeSet<(WorkloadKey, Epoch, Lapse)>,
+    },
     /// The leader records the cost of a member's loss, once all replacements are ready.
     NoteCost {
         /// The member.
@@ -452,6 +472,13 @@ impl Command {
                 request: Steering::JudgeDrill { .. },
                 ..
             } => (Lane::Member, Level::DRILL_RESULTS),
+            Self::ConfirmTerms { .. }
+            | Self::Steer {
+                request: Steering::Pin | Steering::Unpin | Steering::DeclareOff { .. },
+                ..
+            } => (Lane::Member, Level::TENURES),
+            Self::Lapse { .. } => (Lane::Leader, Level::TENURES),
+            Self::EraseCopy { .. } => (Lane::Member, Level::FORMER_COPIES),
             Self::Judge { .. } | Self::Steer { .. } => (Lane::Member, Level::ROLLOUTS),
             Self::Try { .. } => (Lane::Member, Level::TRIALS),
             Self::AdmitWitness { .. } => (Lane::Member, Level::SOURCES),

@@ -44,6 +44,7 @@ mod encoding;
 #[cfg(test)]
 mod fixture;
 mod format1;
+mod former_copies;
 mod hard_stops;
 mod history;
 mod lineage;
@@ -65,6 +66,7 @@ mod standards;
 mod steering;
 mod succession;
 mod suppose;
+mod tenures;
 mod terms;
 #[cfg(test)]
 mod tests;
@@ -439,6 +441,15 @@ impl State {
             }
             Command::ConfirmRemoval { workload, epoch } => {
                 self.confirm_removal(&issuer, &workload, epoch)
+            }
+            Command::ConfirmTerms { workload, epoch } => {
+                self.confirm_terms(&issuer, &workload, epoch);
+                Ok(())
+            }
+            Command::EraseCopy { workload, member } => self.erase_copy(index, workload, member),
+            Command::Lapse { tenures } => {
+                self.lapse(index, &tenures);
+                Ok(())
             }
             Command::Stray { workload } => self.reclaim(index, issuer, &workload),
             Command::Complete { workload, objects } => self.complete(&issuer, &workload, objects),

@@ -1,18 +1,18 @@
-//! The fence of a pod: a process beside the application, which ends it when its member's lease is over.
+//! The fence of a pod: a process beside the application, which stops it when another member may start the workload.
 //!
 //! ```text
 //!  pod: fence ── may this workload run here? ──► an operator of this member: yes, for 4.2 s more   (Pass, signed)
-//!         └─ no such answer until then: ends the processes of the pod, and whatever is started, until there is one (Fence)
+//!         └─ no such answer until then: freezes the processes of the pod until there is one        (Fence)
 //! ```
 //!
 //! It needs neither the API server nor the kubelet, and also holds when all operators of the member are gone: a pass ends unless it is
-//! renewed. Time counts from the request, on the clock of the pod's node, so the fence never ends later than the lease.
+//! renewed. Time counts from the request, on the clock of the pod's node. An [`Extension`] adds the time beyond the lease.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{PrivateKey, PublicKey, Signature, WorkloadKey};
+use crate::id::{Epoch, PrivateKey, PublicKey, Signature, WorkloadKey};
 
 /// The prefix of the signed bytes, so that no other signature of a member passes for a pass.
 const DOMAIN: &[u8] = b"hanse-fence-v1\0";
@@ -20,6 +20,9 @@ const DOMAIN: &[u8] = b"hanse-fence-v1\0";
 /// How long a pod may run before its fence's first answer. Its processes run already only if the fence was started again. It is part of
 /// the time that a host has for the calls that stop a `Single`.
 pub const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(3);
+
+/// How long a pod stays frozen before it is killed. Its clients have given up by then, and a new sandbox frees its memory.
+pub const FROZEN_FOR: Duration = Duration::from_mins(1);
 
 /// A fence's request to an operator of its member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +72,55 @@ fn signed(question: &Question, left_ms: u64) -> Vec<u8> {
     message
 }
 
+/// The time for which a workload may run by the terms of one epoch. Unlike a pass it can be taken back: a later epoch replaces it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Extension {
+    epoch: Epoch,
+    /// `None` if the workload has moved.
+    left_ms: Option<u64>,
+    signature: Signature,
+}
+
+impl Extension {
+    /// An answer to `question` by the member with `key`. `left` is `None` if the workload has moved.
+    #[must_use]
+    pub fn sign(
+        key: &PrivateKey,
+        question: &Question,
+        epoch: Epoch,
+        left: Option<Duration>,
+    ) -> Self {
+        let left_ms = left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
+        Self {
+            epoch,
+            left_ms,
+            signature: key.sign(&Self::signed(question, epoch, left_ms)),
+        }
+    }
+
+    /// Whether the member with `key` answered this to `question`.
+    #[must_use]
+    pub fn answers(&self, key: &PublicKey, question: &Question) -> bool {
+        key.verifies(
+            &Self::signed(question, self.epoch, self.left_ms),
+            &self.signature,
+        )
+    }
+
+    fn signed(question: &Question, epoch: Epoch, left_ms: Option<u64>) -> Vec<u8> {
+        let pass = signed(question, left_ms.unwrap_or(0));
+        [
+            &b"hanse-extension-v1\0"[..],
+            &epoch.0.to_be_bytes(),
+            &[left_ms.is_some().into()],
+            &pass,
+        ]
+        .concat()
+    }
+}
+
 /// The fence's action on the processes of its pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Duty {
@@ -88,6 +140,10 @@ pub struct Fence {
     /// Until when they may run.
     ends: Duration,
     had_pass: bool,
+    /// The newest epoch of an extension.
+    epoch: Epoch,
+    /// The end of that extension; `None` if the workload has moved.
+    extended: Option<Duration>,
 }
 
 impl Fence {
@@ -98,6 +154,8 @@ impl Fence {
             grace,
             ends: now,
             had_pass: false,
+            epoch: Epoch(0),
+            extended: Some(Duration::ZERO),
         }
     }
 
@@ -105,6 +163,33 @@ impl Fence {
     pub fn heard(&mut self, asked: Duration, left: Duration) {
         self.ends = self.ends.max(asked + left);
         self.had_pass = true;
+    }
+
+    /// The answer to the question of `asked` had this extension. An operator that is cut off may still know an earlier epoch.
+    pub fn extend(&mut self, asked: Duration, extension: &Extension) {
+        let until = extension
+            .left_ms
+            .map(|left| asked.saturating_add(Duration::from_millis(left)));
+        if extension.epoch > self.epoch || extension.epoch == self.epoch && until.is_none() {
+            (self.epoch, self.extended) = (extension.epoch, until);
+        } else if extension.epoch == self.epoch && self.extended.is_some() {
+            self.extended = self.extended.max(until);
+        }
+    }
+
+    /// The newest epoch that it has heard of.
+    #[must_use]
+    pub fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    /// Whether the processes wait frozen for the next pass, in place of the [`duty`](Self::duty).
+    #[must_use]
+    pub fn is_in_doubt(&self, now: Duration) -> bool {
+        let overdue = now.checked_sub(self.ends());
+        self.had_pass
+            && self.extended.is_some()
+            && overdue.is_some_and(|overdue| overdue < FROZEN_FOR)
     }
 
     /// Whether any question was answered, so that the application may have started.
@@ -116,15 +201,15 @@ impl Fence {
     /// Until when the processes may run.
     #[must_use]
     pub fn ends(&self) -> Duration {
-        self.ends
+        self.ends.max(self.extended.unwrap_or_default())
     }
 
     /// The action that is due at `now`.
     #[must_use]
     pub fn duty(&self, now: Duration) -> Duty {
-        if now < self.ends {
+        if now < self.ends() {
             Duty::Run
-        } else if now < self.ends + self.grace {
+        } else if now < self.ends() + self.grace && self.extended.is_some() {
             Duty::Terminate
         } else {
             Duty::Kill
@@ -162,6 +247,31 @@ mod tests {
             ..pass
         };
         assert_eq!(left(&longer, &key, asked), None);
+    }
+
+    #[test]
+    fn a_later_epoch_takes_an_extension_back_and_a_move_ends_the_doubt() {
+        let (seconds, key) = (Duration::from_secs, PrivateKey::from_seed(&[1; 32]));
+        let extension = |epoch, left| {
+            Extension::sign(&key, &question("acme/shop/web", "a1"), Epoch(epoch), left)
+        };
+        let mut fence = Fence::new(seconds(30), seconds(0));
+        fence.heard(seconds(0), seconds(5));
+        fence.extend(seconds(0), &extension(7, Some(Duration::MAX)));
+        assert_eq!(fence.duty(seconds(1_000_000)), Duty::Run);
+        fence.extend(seconds(1), &extension(8, Some(seconds(15))));
+        fence.extend(seconds(2), &extension(7, Some(Duration::MAX)));
+        assert_eq!(
+            [15, 16, 75, 76].map(|at| fence.is_in_doubt(seconds(at))),
+            [false, true, true, false]
+        );
+        fence.extend(seconds(20), &extension(8, None));
+        fence.extend(seconds(20), &extension(8, Some(seconds(15))));
+        assert_eq!(
+            (fence.is_in_doubt(seconds(20)), fence.duty(seconds(20))),
+            (false, Duty::Kill)
+        );
+        assert!(!extension(8, None).answers(&key.public(), &question("acme/shop/web", "a2")));
     }
 
     #[test]

@@ -36,6 +36,7 @@ use crate::{
 };
 
 mod own;
+mod patience;
 #[cfg(test)]
 mod tests;
 
@@ -78,8 +79,17 @@ pub fn hard_stop_after_loss(lease: Duration) -> Duration {
     on_the_slowest_clock(lease + FIRST_ANSWER_WITHIN).saturating_sub(lease)
 }
 
+/// How long after its last lease or promise began a host has certainly stopped a workload. `grace` is `None` for a hard stop.
+#[must_use]
+pub fn stopped_after(lease: Duration, grace: Option<u32>) -> Duration {
+    match grace {
+        Some(grace) => fence_after_revocation(lease, Duration::from_secs(grace.into())),
+        None => lease + hard_stop_after_loss(lease),
+    }
+}
+
 /// How long `time` may take on this clock when it is measured on one that is as slow as tolerated, and this one as fast.
-fn on_the_slowest_clock(time: Duration) -> Duration {
+pub(crate) fn on_the_slowest_clock(time: Duration) -> Duration {
     time * (1_000 + CLOCK_RATE_TOLERANCE_PER_MILLE) / (1_000 - CLOCK_RATE_TOLERANCE_PER_MILLE)
 }
 
@@ -101,6 +111,8 @@ pub struct Lessor {
     unfenced: BTreeMap<MemberName, (Epoch, Duration)>,
     /// The lost members whose workloads with a hard stop may still run.
     not_hard_stopped: BTreeMap<MemberName, (Epoch, Duration)>,
+    /// The lost members that may run workloads on.
+    patient: BTreeMap<MemberName, patience::Wait>,
     /// Members heard from although their lease is lost.
     returned: BTreeSet<(MemberName, Epoch)>,
     /// The members that may be well and have not been heard in this term, and until when that matters.
@@ -212,6 +224,7 @@ impl Lessor {
             self.unfenced.remove(name);
         }
         self.sync_hard_stop(now, state, name);
+        self.sync_patience(now, state, name);
         let Some(lease) = lease else { return };
         let fence_after = match lease {
             Lease::Held { epoch } => {

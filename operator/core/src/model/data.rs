@@ -12,6 +12,8 @@ mod cloudnative_pg;
 mod decision;
 mod driver;
 mod guard;
+mod plain;
+mod pod_patch;
 mod quorum;
 mod routing;
 mod sample;
@@ -31,6 +33,8 @@ pub use self::{
     decision::{Consents, DataDecision, Orders, Rewind},
     driver::{CustomKind, DATA_LABEL, Driver, Probe, Site},
     guard::{DATA_NODE_LABEL, waits_for_a_node, with_running_guard},
+    plain::{is_added_by_driver, plain_patch},
+    pod_patch::with_running_database_fence,
     quorum::{LogPosition, Quorum, QuorumOrders},
     sample::{LogSample, Sample},
     saved_database::SavedDatabase,
@@ -85,6 +89,15 @@ pub struct Lineage {
     /// When each completed job was recorded, in milliseconds since 1970. An older copy may lack its result.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub completed_ms: BTreeMap<ManifestId, u64>,
+    /// The standbys that were replaced as the primary while they were lost, each with that time in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub replaced_ms: BTreeMap<MemberName, u64>,
+    /// The members that have lost a placement or a copy, and may have kept its claims.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former: BTreeSet<MemberName>,
+    /// Whether the primary has left the member of `spec.source` for another cause than the owner's wish.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_displaced: bool,
 }
 
 impl Default for Lineage {
@@ -103,6 +116,9 @@ impl Lineage {
             consents: Consents::default(),
             quorum: None,
             completed_ms: BTreeMap::new(),
+            replaced_ms: BTreeMap::new(),
+            former: BTreeSet::new(),
+            is_displaced: false,
         }
     }
 
@@ -172,6 +188,12 @@ pub struct CopyReport {
     /// Whether its mover refuses the primary's data, because that does not continue its own.
     #[serde(skip_serializing_if = "is_default")]
     pub refuses_primary: bool,
+    /// Whether its mover also refuses an automatic rejoin, because no rule covers the loss of its files.
+    #[serde(skip_serializing_if = "is_default")]
+    pub awaits_owner: bool,
+    /// Whether the primary's mover has answered this follower's mover in the last seconds.
+    #[serde(skip_serializing_if = "is_default")]
+    pub reaches_primary: bool,
     /// Whether its last attempt failed only for files that kept changing, or its slow mover is still finishing a handover.
     #[serde(skip_serializing_if = "is_default")]
     pub is_busy: bool,
@@ -181,6 +203,9 @@ pub struct CopyReport {
     /// Whether this primary has not yet stayed ready for half a minute.
     #[serde(skip_serializing_if = "is_default")]
     pub is_unproven: bool,
+    /// Whether this primary has stayed ready for that long, also under an earlier operator.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_worked: bool,
     /// Whether this primary has not become ready since it got its role, although it has had the time.
     #[serde(skip_serializing_if = "is_default")]
     pub never_started: bool,

@@ -169,6 +169,12 @@ pub enum Steering {
         member: MemberName,
         verdict: Verdict,
     },
+    /// Suspends the automatic failover of a `Single`, so that its host needs no lease.
+    Pin,
+    /// Ends a pin, once the host has confirmed that.
+    Unpin,
+    /// Declares that the host of a `Single` is off. `lost` is the entry that ended its lease.
+    DeclareOff { lost: Epoch },
 }
 
 /// The longest time for which a drill keeps a workload off a member.

@@ -82,9 +82,13 @@ pub use data::{Commit, Consistency, DataDriver, DataRules, Rejoin, Retention};
 pub use error::SpecError;
 pub(crate) use failover::FAILBACK_AFTER;
 pub use failover::{Failover, OnDisconnect, SurgeWhen};
-pub use fencing::{FenceImage, FencedBy, has_same_pods, with_running_fences, without_fence};
+pub use fencing::{
+    FENCE_POD_VARIABLE, FenceImage, FencedBy, fence_name, has_same_pods, running_fences,
+    with_running_fences, without_fence,
+};
 pub(crate) use fencing::{
-    PAUSED_ANNOTATION, STORE_VOLUME, fence_container, fence_users, has_pods_to_spare, is_paused,
+    PAUSED_ANNOTATION, STORE_VOLUME, fence_container, fence_users, has_pods_to_spare, is_fence,
+    is_paused, stands_in_for,
 };
 pub use forwarding::{GATEWAY_LABEL, ServicePort, ServiceShape};
 pub use groups::is_in_every_namespace;

@@ -14,3 +14,4 @@ pub(super) mod quota;
 pub(super) mod reasons;
 pub(super) mod standby;
 pub(super) mod surge;
+pub(super) mod tenure;

@@ -169,6 +169,7 @@ impl Federation {
             rollout: None,
             restarts: None,
             drill: None,
+            tenure: None,
         };
         self.state.workloads.insert(key, workload);
     }

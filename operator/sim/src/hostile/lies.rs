@@ -73,6 +73,7 @@ fn remove_all(slice: &mut Slice) {
         idle: false,
         moves: false,
         deleted: true,
+        erases: false,
     };
     for (key, _) in std::mem::take(&mut slice.placements) {
         slice.removals.insert(key, removal);

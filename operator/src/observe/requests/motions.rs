@@ -1,5 +1,5 @@
 //! This owner's votes: the annotations `endorse.hanse.dev/OWNER`, `expel.hanse.dev/OWNER` and `readmit.hanse.dev/OWNER` on the
-//! `Federation`.
+//! `Federation`. The annotation `erase.hanse.dev/MEMBER`, with the value `NAMESPACE/NAME`, takes the same way.
 //!
 //! An annotation is removed when the ledger has the vote, and replaced by the reason if the ledger rejects it. A vote to expel stays
 //! until most voters confirm the expulsion, and goes to each voter directly too: the leader may be of that owner. So its rejection
@@ -50,7 +50,9 @@ pub(in crate::observe) async fn run(
             let again = Instant::now() + PETITION_EVERY / 2;
             let mut is_open = false;
             for (name, value) in object.annotations() {
-                let Some(request) = parse(name, value) else {
+                let Some(request) =
+                    parse(name, value).or_else(|| parse_erasure(cluster, name, value))
+                else {
                     continue;
                 };
                 is_open = true;
@@ -95,6 +97,20 @@ fn parse(name: &str, value: &str) -> Option<Result<Command, ParseIdError>> {
         } else {
             Command::Support { motion }
         })
+    }))
+}
+
+fn parse_erasure(
+    cluster: &Cluster,
+    name: &str,
+    value: &str,
+) -> Option<Result<Command, ParseIdError>> {
+    let member = name
+        .strip_prefix(names::ERASE_PREFIX)
+        .filter(|_| !value.starts_with(names::VOTE_REJECTED))?;
+    Some(member.parse().and_then(|member| {
+        let workload = format!("{}/{value}", cluster.owner).parse()?;
+        Ok(Command::EraseCopy { workload, member })
     }))
 }
 

@@ -19,7 +19,7 @@ use kube::{
     api::Patch,
     runtime::events::{Event, EventType},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
 use self::{
@@ -38,6 +38,28 @@ const UPGRADE_WITHIN: Duration = Duration::from_mins(10);
 
 /// Annotation on a workload with `data`: the UIDs of the captured Secrets.
 const SECRETS_ANNOTATION: &str = "hanse.dev/source-secrets";
+
+/// Annotation on a workload: the next capture of a held source may stop a part of the application.
+const CAPTURE_ANNOTATION: &str = "hanse.dev/capture";
+
+/// An object that runs or serves by the manifests `before`, and not by the manifests `after`. In a held source, an administrator sees only
+/// denied pods, and may take the application for dead. An upgrade may rename a `ConfigMap`, which has no `spec`.
+fn stopped_object(before: &[Value], after: &[Value]) -> Option<String> {
+    let is_active = |object: &&Value| object["spec"]["replicas"] != 0 && object["spec"].is_object();
+    let title = |object: &Value| {
+        Some(format!(
+            "{} '{}'",
+            object["kind"].as_str()?,
+            object["metadata"]["name"].as_str()?
+        ))
+    };
+    let active: Vec<_> = after.iter().filter(is_active).filter_map(title).collect();
+    before
+        .iter()
+        .filter(is_active)
+        .filter_map(title)
+        .find(|object| !active.contains(object))
+}
 
 fn recorded_secrets(object: &FederatedWorkload) -> BTreeMap<String, String> {
     let recorded = object.annotations().get(SECRETS_ANNOTATION);
@@ -267,6 +289,16 @@ impl Observer<'_> {
             .capture(is_single)
             .map_err(|cause| Obstacle::new(&cause))?;
         self.check_secrets(key, object, &capture).await?;
+        if is_held
+            && !object.annotations().contains_key(CAPTURE_ANNOTATION)
+            && let Some(stopped) = stopped_object(&object.spec.manifests, &capture.manifests)
+        {
+            let (namespace, workload) = key;
+            return Err(Obstacle::new(&format!(
+                "{stopped} was deleted or scaled to 0 in the held source, which would stop it in the primary: undo that, or confirm it with \
+                 `kubectl -n {namespace} annotate fwl {workload} {CAPTURE_ANNOTATION}=true`"
+            )));
+        }
         if let Some(unready) = selection.unready().filter(|_| !is_held) {
             let kind = if self.is_captured(key, object, &capture) {
                 Kind::Unready
@@ -298,7 +330,7 @@ impl Observer<'_> {
         {
             return Ok(());
         }
-        let metadata = json!({"uid": object.uid(), "annotations": {SECRETS_ANNOTATION: uids}});
+        let metadata = json!({"uid": object.uid(), "annotations": {SECRETS_ANNOTATION: uids, CAPTURE_ANNOTATION: null}});
         let patch = json!({"metadata": metadata, "spec": {"manifests": capture.manifests, "references": references}});
         let api = Api::<FederatedWorkload>::namespaced(
             self.cluster.client.clone(),
@@ -332,5 +364,24 @@ impl Observer<'_> {
             object.object_ref(&()),
         )
         .await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_held_source_may_change_an_object_and_may_not_stop_it() {
+        let web = |replicas: u32| {
+            [
+                json!({"kind": "Deployment", "metadata": {"name": "web"}, "spec": {"replicas": replicas}}),
+            ]
+        };
+        let stopped = Some("Deployment 'web'".to_owned());
+        assert_eq!(stopped_object(&web(1), &web(0)), stopped);
+        assert_eq!(stopped_object(&web(1), &[]), stopped);
+        assert_eq!(stopped_object(&web(1), &web(2)), None);
+        assert_eq!(stopped_object(&web(0), &[]), None);
     }
 }

@@ -35,6 +35,7 @@ use crate::{
 };
 
 mod copy;
+mod leftovers;
 
 /// How long a companion waits for its main workload before its status shows a problem. `kubectl` applies the main workload last.
 const MAIN_FOLLOWS_WITHIN: Duration = Duration::from_secs(10);
@@ -458,6 +459,7 @@ impl Round<'_> {
         match self.uplink.propose(command).await? {
             Outcome::Accepted { index } => {
                 tracing::info!(workload = %self.key, index, "the ledger accepted the removal");
+                self.name_copies(object).await;
                 self.remember(|memory| memory.decided = index);
                 Ok(Step::Again)
             }

@@ -2,7 +2,7 @@
 //! their next rollout.
 
 use hanse_core::{
-    data::with_running_guard,
+    data::{with_running_database_fence, with_running_guard},
     workload::{has_same_pods, with_running_fences},
 };
 use hanse_crds::names;
@@ -22,13 +22,22 @@ impl Round<'_> {
         let is_fenced = self.verified.fence().is_some() && built.stop.is_some();
         let has_pods = built.id.group_kind().pod_pointer().is_some();
         let may_have_guard = has_pods && self.verified.spec().data.is_some();
-        if !is_fenced && !may_have_guard {
+        let is_database =
+            self.verified.fence().is_some() && built.id.is("postgresql.cnpg.io", "Cluster");
+        if !is_fenced && !may_have_guard && !is_database {
             return Ok(());
         }
         let objects = self.host.objects;
         // Not from the watch: just after an upgrade that has listed nothing yet.
         let found = objects.get(&built.id, &built.version).await?;
         let live = serde_json::to_value(found).unwrap_or_default();
+        if let Some(kept) = with_running_database_fence(
+            &built.object,
+            &live,
+            self.host.cluster.clock.now().0.as_second(),
+        ) {
+            built.object = kept;
+        }
         let guarded = with_running_guard(&built.object, &live);
         let wanted = guarded.as_ref().unwrap_or(&built.object);
         let Some(kept) = with_running_fences(wanted, &live, names::FIELD_MANAGER).or(guarded)

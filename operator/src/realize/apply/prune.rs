@@ -213,7 +213,7 @@ impl Round<'_> {
         let volumes = self.verified.spec().volumes;
         let policy = if departure == Departure::Moved {
             volumes.on_move
-        } else if self.verified.is_unsettled() {
+        } else if self.verified.is_unsettled() || self.verified.spec().source.is_some() {
             VolumePolicy::Retain
         } else {
             volumes.on_delete

@@ -11,9 +11,13 @@ use crate::{
 impl Copies<'_> {
     /// To be called after the objects were applied for the new role.
     pub(crate) async fn confirm_demotion(&self, key: &WorkloadKey, removal: Removal) -> Next {
-        match self.takes_writes(key).await {
-            Ok(false) => self.ledger.confirm_removal(key, removal.epoch).await,
-            Ok(true) => Next::After(LOOK_AGAIN),
+        // The pod of a database stays, and its fence must not keep the extension of a primary.
+        match tokio::try_join!(biased; self.takes_writes(key), self.tenures.call_roll(key, removal.epoch))
+        {
+            Ok((false, roll)) if !roll.is_behind => {
+                self.ledger.confirm_removal(key, removal.epoch).await
+            }
+            Ok(_) => Next::After(LOOK_AGAIN),
             Err(_) => Next::Retry,
         }
     }

@@ -1,15 +1,20 @@
-//! Keeps the garbage collector from deleting claims with their owner.
+//! Keeps the garbage collector from deleting claims with their owner, and erases kept claims on request.
 
 use std::ops::ControlFlow;
 
-use hanse_core::workload::GroupKind;
+use hanse_core::{id::WorkloadKey, workload::GroupKind};
+use hanse_crds::names;
 use kube::api::{DynamicObject, ListParams, ObjectMeta};
-use serde_json::json;
+use serde_json::{Value, json};
+use tracing::info;
 
-use super::{CLAIM_POLICY, Objects, id::ObjectId};
+use super::{CLAIM_POLICY, Objects, id::ObjectId, marks::workload_of};
 use crate::cluster::CallError;
 
 pub(crate) const CLAIM: &str = "PersistentVolumeClaim";
+
+/// The annotation of a claim that a controller has made for an object of this workload, which is gone.
+const LEFT_BY_ANNOTATION: &str = "hanse.dev/left-by";
 
 /// Takes `owner` out of the owner references of its claims. Returns whether it can be deleted now; if not, its status will change.
 pub(crate) async fn release(
@@ -43,7 +48,7 @@ pub(crate) async fn release(
             .flatten()
             .partition(|reference| Some(&reference.uid) == owner.metadata.uid.as_ref());
         if !released.is_empty() {
-            let patch = json!({"metadata": {"ownerReferences": others}});
+            let patch = json!({"metadata": {"ownerReferences": others, "annotations": {LEFT_BY_ANNOTATION: workload_of(&owner.metadata)}}});
             let claim = ObjectId {
                 group: String::new(),
                 kind: CLAIM.to_owned(),
@@ -54,6 +59,42 @@ pub(crate) async fn release(
         }
     }
     Ok(true)
+}
+
+/// Deletes the claims that were made for a workload, unless another object or workload has taken them over.
+pub(crate) async fn erase(objects: &Objects, key: &WorkloadKey) -> Result<(), CallError> {
+    for claim in list(objects, "").await? {
+        let annotations = claim.annotations.clone().unwrap_or_default();
+        let workload =
+            workload_of(&claim).or_else(|| annotations.get(LEFT_BY_ANNOTATION)?.parse().ok());
+        let has_owner = claim
+            .owner_references
+            .is_some_and(|owners| !owners.is_empty());
+        if workload.as_ref() != Some(key)
+            || has_owner
+            || annotations.contains_key(names::ADOPTED_ANNOTATION)
+        {
+            continue;
+        }
+        let id = ObjectId::named(
+            &claim.namespace.unwrap_or_default(),
+            ("", CLAIM),
+            &claim.name.unwrap_or_default(),
+        );
+        let pods = objects.pods(&id.namespace, &ListParams::default()).await?;
+        if pods.iter().any(|pod| mounts(pod, &id.name)) {
+            info!(workload = %key, namespace = id.namespace, claim = id.name, "a claim is not erased, because a pod mounts it");
+        } else if let Some(found) = objects.get(&id, "v1").await? {
+            objects.delete(&id, "v1", &found).await?;
+            info!(workload = %key, namespace = id.namespace, claim = id.name, "erased a claim, as its owner asked");
+        }
+    }
+    Ok(())
+}
+
+fn mounts(pod: &Value, claim: &str) -> bool {
+    let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
+    volumes.any(|volume| volume["persistentVolumeClaim"]["claimName"] == claim)
 }
 
 pub(crate) async fn list(objects: &Objects, namespace: &str) -> Result<Vec<ObjectMeta>, CallError> {

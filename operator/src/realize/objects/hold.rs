@@ -14,7 +14,8 @@ use crate::cluster::{CallError, Cluster, applying, bounded};
 /// A change of this annotation ends the backoff of a controller whose pods were denied.
 const RELEASED_ANNOTATION: &str = "hanse.dev/released";
 
-const NO_POLICY: &str = "the admission policy that holds its pods; if that lasts, check the chart value `rbac.sources` and the namespace's label `hanse.dev/source`";
+const NO_POLICY: &str =
+    "the admission policy that holds its pods; if that lasts, check the chart value `rbac.sources`";
 
 /// The key in the `ConfigMap` of a hold during which this member was a standby.
 const FOLLOWED: &str = "followed";
@@ -42,7 +43,7 @@ impl Holder<'_> {
         }
         self.put(&closed).await?;
         let is_denied = self.denies(&self.hold.application_pod(self.key)).await;
-        // Without the policy or the namespace's label, a deleted pod would only be created again.
+        // Without the policy, a deleted pod would only be created again.
         if !is_denied
             .as_ref()
             .map_or_else(CallError::is_transient, |is_denied| *is_denied)

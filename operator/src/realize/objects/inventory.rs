@@ -16,6 +16,7 @@ use hanse_core::{
     rollout::Assignment,
     slice::FederationView,
     source::Hold,
+    tenure::Terms,
     workload::{Bundle, GroupKind, ScalePath, Stop},
 };
 use hanse_crds::names;
@@ -77,6 +78,9 @@ pub(crate) struct Inventory {
     /// The last epoch at which this member was the primary of `spec.data` and stayed ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) worked: Option<Epoch>,
+    /// The terms on which the workload outlasts this member's lease.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) permit: Option<Box<Permit>>,
     /// The objects that another tool deploys, if this member is the workload's source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) source: Option<Box<Observed>>,
@@ -99,6 +103,23 @@ pub(crate) struct Observed {
     pub(crate) runs: bool,
     /// The pods of a `Single`.
     pub(crate) hold: Option<Hold>,
+}
+
+/// This member's part in a tenure. An operator without a lease believes only this record, because its slice may be old.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Permit {
+    /// The terms of a host, with their epoch.
+    pub(crate) terms: Option<(Epoch, Terms)>,
+    /// Whether this member follows. Its database then takes no writes, and needs no lease.
+    pub(crate) follows: bool,
+    /// The namespace of the pods, if they have fences.
+    pub(crate) fenced_in: Option<String>,
+}
+
+/// The permit of `key`, as the API server has it.
+pub(crate) async fn stored_permit(maps: &Api<ConfigMap>, key: &WorkloadKey) -> Option<Box<Permit>> {
+    find_in(maps, key).await.ok()??.permit
 }
 
 fn is_blank(stay: &Stay) -> bool {

@@ -1,18 +1,26 @@
-//! Stops `Single` workloads while this member's lease is over, because another member may start them then, and others with
-//! `failover.onDisconnect: Stop`.
+//! Stops `Single` workloads once this member's lease and their permits are over, because another member may start them then. It also
+//! stops workloads with `failover.onDisconnect: Stop`.
 //!
 //! It needs the inventories and this cluster's API server, and nothing else: no slice, no specification, no round. So
 //! nothing that is wrong with a workload, and no earlier call of a round, holds it up, and a process that was started
 //! inside a partition stops the objects that an earlier process left running. An object that runs again is stopped again.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures::{StreamExt, future::join_all, stream};
 use hanse_core::{
-    id::WorkloadKey,
+    fence::FROZEN_FOR,
+    id::{Epoch, Generation, WorkloadKey},
     mutation::{Mutation, is_on},
+    slice::AssignedPlacement,
+    workload::{Stop, without_fence},
 };
-use tokio::time::{sleep, sleep_until, timeout, timeout_at};
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tracing::{info, warn};
 
 use crate::{
@@ -20,7 +28,7 @@ use crate::{
     realize::{
         ledger::Ledger,
         objects::{
-            Objects,
+            Count, Objects,
             id::ObjectId,
             inventories::Inventories,
             inventory::{Inventory, Observed},
@@ -40,12 +48,26 @@ const STOPS_WITHIN: Duration = Duration::from_secs(3);
 /// Objects stopped at once: enough to hide the latency of an API server.
 const AT_ONCE: usize = 64;
 
+/// How long a process that finds its lease long over may take to attach before it holds a source. That source has run without an operator,
+/// so it was not replaced if a follower reached it.
+const ATTACHES_WITHIN: Duration = Duration::from_secs(5);
+
 pub(crate) struct Stopper<'a> {
     pub(crate) ledger: Ledger<'a>,
     pub(crate) objects: &'a Objects,
     pub(crate) live: &'a Live,
     pub(in crate::realize) sources: &'a Sources<'a>,
     pub(crate) inventories: &'a Inventories<'a>,
+    pub(crate) stops: Mutex<BTreeMap<WorkloadKey, Stopped>>,
+}
+
+/// A workload whose permit has ended.
+pub(crate) struct Stopped {
+    since: Instant,
+    /// The placement that ran, if this process knew it.
+    placement: Option<(Epoch, Generation)>,
+    /// Each object that had replicas, with its version.
+    counts: Vec<(ObjectId, String, Count)>,
 }
 
 impl Stopper<'_> {
@@ -53,7 +75,7 @@ impl Stopper<'_> {
     pub(crate) async fn keep_stopped(&self) {
         // The objects that were stopped since the lease ended, and have not been seen to run since.
         let mut stopped = BTreeSet::new();
-        let mut failed = BTreeSet::new();
+        let (mut failed, began) = (BTreeSet::new(), Instant::now());
         loop {
             if self.ledger.holds_lease() {
                 stopped.clear();
@@ -61,7 +83,8 @@ impl Stopper<'_> {
                 self.lease_ends().await;
                 continue;
             }
-            let running = self.running(&stopped);
+            let (due, next_look) = self.due(began);
+            let running = self.running(&due, &stopped);
             let stopping = running.into_iter().map(|object| self.stop(object));
             let mut stopping = stream::iter(stopping).buffer_unordered(AT_ONCE);
             while let Some((id, result)) = stopping.next().await {
@@ -79,17 +102,118 @@ impl Stopper<'_> {
                     }
                 }
             }
-            Box::pin(self.hold_sources()).await;
-            sleep(AGAIN).await;
+            Box::pin(self.hold_sources(&due)).await;
+            sleep_until(next_look).await;
         }
     }
 
-    async fn hold_sources(&self) {
+    /// The workloads that must not run, and the time of the next look.
+    fn due(&self, began: Instant) -> (Vec<WorkloadKey>, Instant) {
+        let (mut due, mut wait) = (Vec::new(), AGAIN);
+        let inventories = self.inventories.lock();
+        let mut stops = self.stops.lock();
+        stops.retain(|key, _| inventories.contains_key(key));
+        for (key, inventory) in inventories
+            .iter()
+            .filter(|(_, inventory)| inventory.stops_with_lease())
+        {
+            let left = self.ledger.permit_left(key, inventory);
+            if !left.is_zero() {
+                wait = wait.min(left);
+            } else if !self.may_attach_first(key, inventory, began) {
+                stops
+                    .entry(key.clone())
+                    .or_insert_with(|| self.record(key, inventory));
+                due.push(key.clone());
+            }
+        }
+        (due, Instant::now() + wait)
+    }
+
+    fn may_attach_first(&self, key: &WorkloadKey, inventory: &Inventory, began: Instant) -> bool {
+        let terms = inventory
+            .permit
+            .as_ref()
+            .and_then(|permit| permit.terms.as_ref());
+        let Some(patience) = terms.and_then(|(_, terms)| terms.patience.limit()) else {
+            return false;
+        };
+        let lease_ends = self.ledger.uplink.standing().borrow().lease_ends;
+        let was_overdue = lease_ends.is_none_or(|ends| ends + patience + ATTACHES_WITHIN < began);
+        inventory.source.is_some()
+            && was_overdue
+            && began.elapsed() < ATTACHES_WITHIN
+            && self.ledger.still_hosts(key)
+    }
+
+    fn record(&self, key: &WorkloadKey, inventory: &Inventory) -> Stopped {
+        let placement = self
+            .ledger
+            .slice()
+            .and_then(|slice| slice.placements.get(key).cloned());
+        let scaled = inventory
+            .to_stop()
+            .filter(|(_, _, how)| *how == Stop::Scale);
+        let counts = scaled.filter_map(|(id, entry, _)| {
+            let replicas = u32::try_from(entry.scale.of(&self.live.get(id)?)?.as_u64()?).ok()?;
+            let count = Count {
+                path: entry.scale.clone(),
+                replicas,
+                is_partial: false,
+            };
+            (replicas > 0).then(|| (id.clone(), entry.version.clone(), count))
+        });
+        Stopped {
+            since: Instant::now(),
+            placement: placement
+                .filter(|row| !row.prepared && row.epoch == inventory.epoch)
+                .map(|row| (row.epoch, row.generation)),
+            counts: counts.collect(),
+        }
+    }
+
+    /// Starts a workload again that has kept its placement. A fault that did not keep it from running, such as a mover that cannot start,
+    /// must not keep it stopped. After a failure, the round starts it.
+    pub(crate) async fn undo(&self, key: &WorkloadKey, placement: &AssignedPlacement) {
+        let Some(stopped) = self
+            .ledger
+            .holds_lease()
+            .then(|| self.stops.lock().remove(key))
+            .flatten()
+        else {
+            return;
+        };
+        let inventory = self
+            .inventories
+            .lock()
+            .get(key)
+            .cloned()
+            .unwrap_or_default();
+        let is_same = stopped.placement == Some((placement.epoch, placement.generation))
+            && self.ledger.still_hosts(key);
+        if !is_same || inventory.permit.is_none() || inventory.stay.notice.is_some() {
+            return;
+        }
+        for (id, version, count) in &stopped.counts {
+            let is_stopped = self
+                .live
+                .get(id)
+                .is_some_and(|live| is_stopped(&live, Stop::Scale, &count.path));
+            if is_stopped && self.ledger.holds_lease() {
+                _ = self.objects.scale(id, version, count).await;
+            }
+        }
+        if let Some(observed) = inventory.source.filter(|observed| observed.runs) {
+            _ = Box::pin(self.sources.resume(key, &observed)).await;
+        }
+    }
+
+    async fn hold_sources(&self, due: &[WorkloadKey]) {
         let sources: Vec<_> = {
             let inventories = self.inventories.lock();
-            let sources = inventories
+            let sources = due
                 .iter()
-                .filter_map(|(key, inventory)| Some((key.clone(), inventory.source.clone()?)));
+                .filter_map(|key| Some((key.clone(), inventories.get(key)?.source.clone()?)));
             sources.collect()
         };
         let hold = async |(key, observed): (WorkloadKey, Box<Observed>)| {
@@ -120,17 +244,42 @@ impl Stopper<'_> {
     }
 
     /// The objects that are not known to be stopped.
-    fn running(&self, stopped: &BTreeSet<ObjectId>) -> Vec<Running> {
-        let inventories = self.inventories.lock();
-        let objects = inventories.values().flat_map(Inventory::to_stop);
-        let objects = objects.filter(|_| !is_on(Mutation::StopSingles));
-        let running = objects.filter(|(id, entry, how)| match self.live.get(id) {
-            Some(live) => !is_stopped(&live, *how, &entry.scale) && !self.live.has_ended(id),
-            None => !self.live.is_gone(id) && !stopped.contains(*id),
-        });
+    fn running(&self, due: &[WorkloadKey], stopped: &BTreeSet<ObjectId>) -> Vec<Running> {
+        let (inventories, mut running) = (self.inventories.lock(), Vec::new());
+        for (key, inventory) in due.iter().filter_map(|key| inventories.get_key_value(key)) {
+            let is_frozen = self.is_frozen(key, inventory);
+            for (id, entry, how) in inventory
+                .to_stop()
+                .filter(|_| !is_on(Mutation::StopSingles))
+            {
+                let runs = match self.live.get(id) {
+                    Some(live)
+                        if is_frozen && how == Stop::Scale && has_only_current_pods(&live) =>
+                    {
+                        false
+                    }
+                    Some(live) => !is_stopped(&live, how, &entry.scale) && !self.live.has_ended(id),
+                    None => !self.live.is_gone(id) && !stopped.contains(id),
+                };
+                running.extend(runs.then(|| Running::new(id, entry, how)));
+            }
+        }
         running
-            .map(|(id, entry, how)| Running::new(id, entry, how))
-            .collect()
+    }
+
+    /// Whether its fences keep its pods frozen, so that these can go on when the lease returns.
+    fn is_frozen(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
+        inventory
+            .permit
+            .as_ref()
+            .is_some_and(|permit| permit.fenced_in.is_some())
+            && self.ledger.uplink.permits().fences.is_guarding(key)
+            && self.ledger.still_hosts(key)
+            && self
+                .stops
+                .lock()
+                .get(key)
+                .is_some_and(|stopped| stopped.since.elapsed() < FROZEN_FOR)
     }
 
     async fn stop(&self, object: Running) -> (ObjectId, Result<(), CallError>) {
@@ -143,4 +292,12 @@ impl Stopper<'_> {
         };
         (object.id, result.unwrap_or_else(|_| late()))
     }
+}
+
+/// Whether each pod has the object's template, and that template has a fence. A pod of an earlier template may have none.
+fn has_only_current_pods(live: &Value) -> bool {
+    let status = &live["status"];
+    status["observedGeneration"] == live["metadata"]["generation"]
+        && status["updatedReplicas"] == status["replicas"]
+        && without_fence(live).is_some()
 }

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
+    data::is_added_by_driver,
     health::{labels_of_pods, runs_any},
     id::WorkloadKey,
     state::Keep,
@@ -98,7 +99,12 @@ async fn remove_one(
     entry: &Entry,
     is_guest: bool,
 ) -> Result<Fate, CallError> {
-    let (keep, heirs) = (terms.keep, &terms.heirs);
+    let keep = match terms.keep {
+        // An orphaned application needs no mover. The store keeps its older copies.
+        Keep::Everything if is_added_by_driver(&id.name, key) => Keep::Volumes,
+        keep => keep,
+    };
+    let heirs = &terms.heirs;
     let version = &entry.version;
     let found = objects.get(id, version).await?;
     let Some(object) = found.filter(|object| workload_of(&object.metadata).as_ref() == Some(key))

@@ -37,6 +37,10 @@ const HANDOVER_COPIES: u32 = 3;
 /// The longest wait for the proof of a database's role. Missing metrics must not keep the clients out for good.
 const PROOF_WITHIN: Duration = Duration::from_secs(30);
 
+/// A primary's mover counts as reached for this long after its last answer, plus the workload's grace period. With a poll on top, that
+/// is shorter than the wait for a lost member, so it delays no failover after a power loss.
+const REACHED_FOR: Duration = Duration::from_secs(6);
+
 /// The pod to poll, and the rules for its answers.
 #[derive(Clone)]
 pub(crate) struct Target {
@@ -46,6 +50,7 @@ pub(crate) struct Target {
     pub(crate) namespace: String,
     pub(crate) selector: String,
     max_loss: Duration,
+    reached_for: Duration,
     consistency: Consistency,
     quorum: Option<Box<QuorumOrders>>,
     /// The number of the workload's jobs that have completed.
@@ -111,6 +116,7 @@ impl Target {
             namespace: verified.consent().namespace.clone(),
             selector: labels.join(","),
             max_loss: spec.data.as_ref()?.max_loss(),
+            reached_for: REACHED_FOR + Duration::from_secs(spec.grace_seconds().into()),
             consistency: spec.data.as_ref()?.consistency,
             quorum: placement.orders.quorum.clone(),
             completed: placement.completed.len(),
@@ -257,6 +263,7 @@ impl Watched {
         if self.failures < FAILURES_TO_REPORT {
             return;
         }
+        self.copy.reaches_primary = false;
         match self.target.role {
             // The fence has ended its database.
             Role::Diverged => self.refuses_writes = true,
@@ -293,6 +300,10 @@ impl Watched {
         // A database that has lost its source names the timeline of its last restart point.
         self.copy.timeline = self.copy.timeline.max(sample.timeline);
         self.copy.refuses_primary = sample.refuses_primary;
+        self.copy.awaits_owner = sample.awaits_owner;
+        self.copy.reaches_primary = sample
+            .silence
+            .is_some_and(|silence| silence < self.target.reached_for);
         self.copy.is_busy = sample.is_busy;
         self.copy.log_start = sample.log.start;
         self.copy.older = sample.older;
@@ -342,6 +353,7 @@ impl Watched {
         self.copy.is_busy |= !self.copy.is_current && self.is_finishing_handover(now);
         self.start.advance(now - self.since);
         self.copy.is_unproven = self.target.role == Role::Primary && !self.start.has_worked;
+        self.copy.has_worked = self.target.role == Role::Primary && self.start.has_worked;
         self.copy.never_started =
             self.target.role == Role::Primary && self.start.has_failed(now - self.since);
         let (last, at) = &self.reported;

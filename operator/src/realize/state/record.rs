@@ -37,12 +37,15 @@ pub(crate) struct Record {
 impl Record {
     /// The record of `placement` before any of its objects was applied.
     pub(crate) fn of(placement: &AssignedPlacement) -> Self {
+        let mut orders = placement.orders.clone();
+        // The tenure changes no object.
+        orders.tenure = None;
         Self {
             epoch: placement.epoch,
             generation: placement.generation,
             share: placement.share.clone(),
             role: placement.role,
-            orders: placement.orders.clone(),
+            orders,
             rollout: placement.rollout.clone(),
             restarts: placement.restarts.clone(),
             objects: BTreeMap::new(),

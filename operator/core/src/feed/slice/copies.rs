@@ -56,14 +56,40 @@ impl OwnedWorkload {
         self.hosts.get(&self.lineage.as_ref()?.source)?.copy()
     }
 
-    /// Whether the primary has moved back to the member of `spec.source` and is not ready, so that its volumes may be half restored.
+    /// Whether the primary has moved back to the member of `spec.source` and has not worked there, so that its volumes may be half restored.
     #[must_use]
     pub fn is_returning_to_source(&self) -> bool {
         let Some((source, lineage)) = self.spec.source.as_ref().zip(self.lineage.as_ref()) else {
             return false;
         };
         let has_moved_back = source.member == lineage.source && lineage.consents.adopt.is_none();
-        has_moved_back && !self.has_sound_primary()
+        let host = self.hosts.get(&lineage.source).filter(|host| !host.standby);
+        let has_worked = host
+            .and_then(HostStanding::copy)
+            .is_some_and(|copy| copy.has_worked);
+        has_moved_back && !has_worked && !self.has_sound_primary()
+    }
+
+    /// The member of `spec.source`, if it is to get the application back now. Without a host name, its clients have not moved.
+    #[must_use]
+    pub fn due_return(&self) -> Option<&MemberName> {
+        let member = &self.spec.source.as_ref()?.member;
+        let is_wanted = self.lineage.as_ref()?.is_displaced
+            && self.spec.traffic.is_empty()
+            && self.spec.failover.failback_after_seconds != Some(0)
+            && self.drill.as_ref().is_none_or(|drill| drill.ended)
+            && self.tenure.as_ref().is_none_or(|tenure| !tenure.is_pinned);
+        (is_wanted && self.has_sound_primary() && self.protection().ok()?.contains(&member))
+            .then_some(member)
+    }
+
+    /// Whether the files in this standby wait for a person's decision, although `data.rejoin` is automatic.
+    #[must_use]
+    pub fn awaits_owner(&self, name: &MemberName) -> bool {
+        self.hosts
+            .get(name)
+            .and_then(HostStanding::copy)
+            .is_some_and(|copy| copy.awaits_owner)
     }
 
     /// Whether a standby has writes that the primary lacks, by the ledger or by its own report.
@@ -106,7 +132,7 @@ impl OwnedWorkload {
             return false;
         }
         if !self.spec.has_database() {
-            return self.has_diverged(name);
+            return self.has_diverged(name) && !self.awaits_owner(name);
         }
         let quorum = self
             .lineage

@@ -155,17 +155,27 @@ impl GatewayRows {
     }
 }
 
-/// The gateway of a host, if the host holds its lease and consents.
+/// The gateway of a host that consents, and that holds its lease or may still serve.
 fn peer(tenant: &Tenant, host: &MemberName, now: Moment<'_>) -> Option<Peer> {
-    let member = now
-        .state
+    let state = now.state;
+    let member = state
         .members
         .get(host)
-        .filter(|it| it.lease.is_held())?;
+        .filter(|row| !row.lease.is_revoked())?;
+    let is_lost = !member.lease.is_held();
+    if is_lost
+        && !state
+            .placements
+            .at(host)
+            .chain(state.removals.at(host))
+            .any(|key| tenant.has(key) && state.stays_reachable(key, host))
+    {
+        return None;
+    }
     let gateway = member.gateway.clone()?;
     tenant.gateway_namespace(&member.owner, &member.grants)?;
     Some(Peer {
         gateway,
-        is_silent: now.standing.suspects.silent.contains(host),
+        is_silent: is_lost || now.standing.suspects.silent.contains(host),
     })
 }

@@ -14,6 +14,7 @@ use crate::{
     rollout::{Drill, Progress},
     schedule::{Diagnosis, Shortage},
     shared,
+    tenure::Tenure,
     traffic::NameReports,
     workload::WorkloadSpec,
 };
@@ -51,6 +52,9 @@ pub struct OwnedWorkload {
     /// Its last drill.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drill: Option<Box<Drill>>,
+    /// The terms of its host, if it is a `Single` that can outlast a lease.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenure: Option<Box<Tenure>>,
     /// The name servers' reports about its host names.
     #[serde(skip_serializing_if = "NameReports::is_empty")]
     pub name_reports: NameReports,
@@ -100,6 +104,8 @@ struct Sent {
     #[serde(default)]
     drill: Option<Box<Drill>>,
     #[serde(default)]
+    tenure: Option<Box<Tenure>>,
+    #[serde(default)]
     name_reports: NameReports,
 }
 
@@ -121,6 +127,7 @@ impl TryFrom<Sent> for OwnedWorkload {
             lineage: sent.lineage,
             rollout: sent.rollout,
             drill: sent.drill,
+            tenure: sent.tenure,
             name_reports: sent.name_reports,
         })
     }

@@ -21,6 +21,7 @@ use crate::{
     id::{Digest, Epoch, Generation, MemberName, WorkloadKey},
     rollout::{Assignment, Drill, Progress, Restarts},
     schedule::{Diagnosis, Shortage},
+    tenure::Tenure,
     traffic::NameReports,
     workload::{ManifestId, Share},
 };
@@ -289,6 +290,8 @@ pub(super) struct WorkloadPart {
     rollout: Option<Box<Progress>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     drill: Option<Box<Drill>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    tenure: Option<Box<Tenure>>,
     #[serde(default, skip_serializing_if = "NameReports::is_empty")]
     name_reports: NameReports,
 }
@@ -309,6 +312,7 @@ impl Row for OwnedWorkload {
             lineage: self.lineage.clone(),
             name_reports: self.name_reports.clone(),
             drill: self.drill.clone(),
+            tenure: self.tenure.clone(),
             rollout: self.rollout.clone(),
         }
     }
@@ -327,6 +331,7 @@ impl Row for OwnedWorkload {
             lineage: part.lineage,
             name_reports: part.name_reports,
             drill: part.drill,
+            tenure: part.tenure,
             rollout: part.rollout,
         }
     }

@@ -151,12 +151,15 @@ impl View {
     }
 
     /// Whether a connection from here to `service` in `host` may stay open. Pods that leave a host may finish their requests, unless they
-    /// belong to a `Single`.
+    /// belong to a `Single` or the host is silent.
     #[must_use]
     pub fn keeps_outbound(&self, service: &str, host: &MemberName) -> bool {
         let service = self.services.get(service);
-        self.peers.contains_key(host)
-            && service.is_some_and(|it| !it.is_single || it.hosts.contains(host))
+        service
+            .zip(self.peers.get(host))
+            .is_some_and(|(service, peer)| {
+                service.hosts.contains(host) || !(service.is_single || peer.is_silent)
+            })
     }
 
     /// Whether a connection from `caller` to `service` in this member may stay open.

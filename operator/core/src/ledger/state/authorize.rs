@@ -76,6 +76,7 @@ impl State {
             Command::PutWorkload { key, .. }
             | Command::RemoveWorkload { key, .. }
             | Command::Steer { workload: key, .. }
+| Command::EraseCopy { workload: key, .. }
             | Command::DecideData { workload: key, .. } => Permission::of(
                 key.owner == member.owner,
                 format!("workload '{key}'"),
@@ -139,6 +140,7 @@ impl State {
             | Command::ExpireLeases { .. }
             | Command::RenewLeases { .. }
             | Command::Fence { .. }
+| Command::Lapse { .. }
             | Command::FenceHardStops { .. }
             | Command::NoteCost { .. }
             | Command::HandOver { .. }
@@ -168,6 +170,7 @@ impl State {
             | Command::Judge { .. }
             // An attestation counts only for its issuer, and only if the ledger awaits it.
             | Command::Attest { .. }
+            | Command::ConfirmTerms { .. }
             | Command::ConfirmRemoval { .. } => Permission::of(true, "", ""),
         }
     }

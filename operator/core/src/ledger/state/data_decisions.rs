@@ -49,7 +49,7 @@ impl State {
         let (epoch, member, accepts_loss, after_ms) = match decision {
             DataDecision::Resync { epoch, member } => {
                 self.resync_safely(index, key, member, epoch)?;
-                self.update_quorum(index, key);
+                self.follow_workload(index, key);
                 return Ok(());
             }
             DataDecision::Rejoin { epoch, member } => {
@@ -95,7 +95,7 @@ impl State {
         // The source may start with older data, so the followers may have acknowledged writes that it lacks.
         if let Some(lineage) = self.lineage_mut(key).filter(|_| is_source) {
             lineage.quorum = None;
-            self.update_quorum(index, key);
+            self.follow_workload(index, key);
         }
         Ok(())
     }
@@ -148,7 +148,7 @@ impl State {
         {
             lineage.consents.save.insert(member);
         }
-        self.update_quorum(index, key);
+        self.follow_workload(index, key);
         Ok(())
     }
 
@@ -167,6 +167,7 @@ impl State {
             lineage.diverged.insert(member.clone());
             lineage.consents.save.insert(member);
         }
+        self.update_tenure(index, key);
         Ok(())
     }
 
@@ -310,8 +311,12 @@ impl State {
 
     /// The consents for one host of a workload.
     pub(crate) fn orders(&self, key: &WorkloadKey, member: &MemberName) -> Orders {
+        let tenure = self.tenure_orders(key);
         let Some(lineage) = self.lineage(key) else {
-            return Orders::default();
+            return Orders {
+                tenure,
+                ..Orders::default()
+            };
         };
         let adopt = lineage.consents.adopt.filter(|_| lineage.source == *member);
         let rewind = lineage
@@ -327,6 +332,8 @@ impl State {
             saves: lineage.consents.save.contains(member),
             rewind: rewind.map(Box::new),
             quorum: self.quorum_orders(key, member),
+            replaced_ms: lineage.replaced_ms.get(member).copied(),
+            tenure,
         }
     }
 
@@ -356,6 +363,17 @@ impl State {
             if let Some(oldest) = oldest.map(|(key, _)| key.clone()) {
                 self.former_sources.remove(&oldest);
             }
+        }
+    }
+
+    /// Lets a workload of this name start anew, if `member` had its newest data.
+    pub(super) fn forget_source_in(&mut self, key: &WorkloadKey, member: &MemberName) {
+        if self
+            .former_sources
+            .get(key)
+            .is_some_and(|former| former.member == *member)
+        {
+            self.former_sources.remove(key);
         }
     }
 

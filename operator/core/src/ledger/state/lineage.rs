@@ -155,6 +155,7 @@ impl State {
         next.consents.rewind = self.rewind_under(index, row);
         next.quorum = self.quorum_under(index, key, &row.member, &row.reason);
         if let Some(last) = lineage.clone() {
+            self.remember_departure(key, &last, &mut next);
             next.diverged = last.diverged;
             next.completed_ms = last.completed_ms;
             // A lost source may have writes that it never acknowledged.

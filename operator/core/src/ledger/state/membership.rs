@@ -338,7 +338,7 @@ impl State {
         self.keep_invitations(|invitation| invitation.sponsor != *name);
         self.standards.votes.remove(name);
         self.withdraw_quotas(name);
-        self.update_quorums_in(index, name);
+        self.follow_member(index, name);
         self.release_revoked(name);
         Ok(())
     }
@@ -417,7 +417,7 @@ impl State {
             if let Some(lease) = change(member.lease) {
                 member.lease = lease;
                 member.generation = Generation(index);
-                self.update_quorums_in(index, name);
+                self.follow_member(index, name);
             }
         }
     }

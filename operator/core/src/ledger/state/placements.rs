@@ -42,7 +42,7 @@ impl State {
         }
         let rollouts = self.rollouts_in(&changes);
         let keys = changes.iter().map(|row| &row.workload);
-        let with_data: BTreeSet<_> = keys.filter(|key| self.has_data(key)).cloned().collect();
+        let singles: BTreeSet<_> = keys.filter(|key| self.is_single(key)).cloned().collect();
         // Removals first: a `Single` that moves is removed from one member before it is placed on another.
         let (removals, placements): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|row| row.share.is_none());
@@ -77,8 +77,8 @@ impl State {
                 self.place(index, row);
             }
         }
-        for workload in &with_data {
-            self.update_quorum(index, workload);
+        for workload in &singles {
+            self.follow_workload(index, workload);
         }
         for workload in &rollouts {
             self.advance_rollout(workload);
@@ -149,18 +149,20 @@ impl State {
     ) -> Option<&MemberName> {
         let mut placed = self.placements.of(workload).map(|(host, _)| host);
         let placed = placed.find(|host| *host != member);
-        placed.or_else(|| {
-            self.removals.of(workload).find_map(|(host, _)| {
-                if self.runs_until_removed(workload, host) {
-                    return Some(host);
-                }
-                let idle = self.removals.get(workload, host).is_some_and(|it| it.idle);
-                let stopped = self.has_stopped(workload, host)
-                    || self.is_sealed_off(workload, host, member)
-                    || is_on(Mutation::WaitForStop);
-                (host != member && !stopped && !idle).then_some(host)
+        placed
+            .or_else(|| self.tenure_against(workload, member))
+            .or_else(|| {
+                self.removals.of(workload).find_map(|(host, _)| {
+                    if self.runs_until_removed(workload, host) {
+                        return Some(host);
+                    }
+                    let idle = self.removals.get(workload, host).is_some_and(|it| it.idle);
+                    let stopped = self.has_stopped(workload, host)
+                        || self.is_sealed_off(workload, host, member)
+                        || is_on(Mutation::WaitForStop);
+                    (host != member && !stopped && !idle).then_some(host)
+                })
             })
-        })
     }
 
     /// Whether `host` has still to remove copies of this workload that the end of its lease does not stop: they were placed
@@ -260,6 +262,7 @@ impl State {
         if self.placements.remove(workload, &member).is_none() && !idle {
             return;
         }
+        self.note_former_copy(workload, &member);
         let volumes = self.workloads.get(workload).map(|row| row.spec.volumes);
         let keep = volumes.unwrap_or_default().on_move.into();
         self.require_removal(index, (member, idle), workload, keep);
@@ -298,6 +301,7 @@ impl State {
             deleted: self.level >= Level::DELETIONS
                 && self.workloads.get(workload).is_some_and(|it| it.removed),
             idle,
+            erases: false,
             moves: self.level >= Level::MOVES
                 && self.is_single(workload)
                 && self.workloads.get(workload).is_some_and(|it| !it.removed),
@@ -315,6 +319,7 @@ impl State {
         // The confirmation of an older removal is not about the objects placed since.
         if pending.is_some_and(|removal| removal.epoch == epoch) {
             self.removals.remove(workload, host);
+            self.update_tenure(self.index, workload);
         }
         self.drop_if_removed(workload);
         Ok(())

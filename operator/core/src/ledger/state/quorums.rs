@@ -19,8 +19,9 @@ impl State {
         self.lineage_mut(key)?.quorum.as_deref_mut()
     }
 
-    /// Follows the specification, the leases and the standbys of a workload. It writes only a change.
-    pub(super) fn update_quorum(&mut self, index: u64, key: &WorkloadKey) {
+    /// Has the tenure and the synchronous set follow the specification, the leases and the standbys of a workload. It writes only a change.
+    pub(super) fn follow_workload(&mut self, index: u64, key: &WorkloadKey) {
+        self.update_tenure(index, key);
         let next = self.next_quorum(Epoch(index), key);
         if next.as_ref() != self.quorum(key)
             && let Some(lineage) = self.lineage_mut(key)
@@ -29,12 +30,13 @@ impl State {
         }
     }
 
-    /// The same for each workload of which `member` has the data.
-    pub(super) fn update_quorums_in(&mut self, index: u64, member: &MemberName) {
+    /// The same for each workload in `member`.
+    pub(super) fn follow_member(&mut self, index: u64, member: &MemberName) {
+        self.update_tenures_in(index, member);
         let hosted = self.placements.at(member).chain(self.prepared.at(member));
         let keys = hosted.filter(|key| self.quorum(key).is_some());
         for key in keys.cloned().collect::<Vec<_>>() {
-            self.update_quorum(index, &key);
+            self.follow_workload(index, &key);
         }
     }
 
@@ -50,7 +52,7 @@ impl State {
             ..Quorum::default()
         });
         quorum.disposable.retain(is_standby);
-        let is_lost = !self.holds_lease(&lineage.source);
+        let is_lost = !self.holds_lease(&lineage.source) && !self.is_patient(key, &lineage.source);
         if quorum.is_sealed != is_lost {
             quorum.is_sealed = is_lost;
             quorum.begin_epoch(now);

@@ -21,6 +21,7 @@ use crate::{
     reason::Reason,
     rollout::{Drill, Progress, Restarts},
     shared,
+    tenure::Tenure,
     voucher::Voucher,
     workload::{GroupKind, ManifestId, Share, Versions, WorkloadSpec, is_default},
     zone::Zones,
@@ -291,6 +292,8 @@ pub struct Workload {
     pub restarts: Option<Box<Restarts>>,
     /// Its last drill.
     pub drill: Option<Box<Drill>>,
+    /// The terms of its host, if it is a `Single` that can outlast a lease.
+    pub tenure: Option<Box<Tenure>>,
 }
 
 /// The rollout of a workload.
@@ -375,6 +378,8 @@ struct StoredWorkload {
     restarts: Option<Box<Restarts>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     drill: Option<Box<Drill>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    tenure: Option<Box<Tenure>>,
 }
 
 impl From<Workload> for StoredWorkload {
@@ -394,6 +399,7 @@ impl From<Workload> for StoredWorkload {
             rollout,
             restarts,
             drill,
+            tenure,
         }: Workload,
     ) -> Self {
         Self {
@@ -410,6 +416,7 @@ impl From<Workload> for StoredWorkload {
             rollout: rollout.map(|rollout| rollout.progress),
             restarts,
             drill,
+            tenure,
         }
     }
 }
@@ -427,6 +434,7 @@ impl TryFrom<StoredWorkload> for Workload {
                 .map(|progress| Box::new(Rollout { newest, progress })),
             restarts: stored.restarts,
             drill: stored.drill,
+            tenure: stored.tenure,
             proof: stored.proof,
             home: stored.home,
             generation: stored.generation,
@@ -466,6 +474,9 @@ pub struct Removal {
     /// Whether the workload was deleted. From [`Level::DELETIONS`] on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deleted: bool,
+    /// Whether the host deletes the claims that earlier removals have kept. From [`Level::FORMER_COPIES`] on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub erases: bool,
 }
 
 /// One decided row: this member runs so much of the workload.

@@ -1,4 +1,4 @@
-//! An owner's requests about a rollout, its restarts of pods, and its drills.
+//! An owner's requests about a rollout, its restarts of pods, its drills and its pins.
 
 use super::{Rejection, Rollout, State, Workload, drills, rows::at_revision};
 use crate::{
@@ -63,6 +63,9 @@ impl State {
             Steering::Drill { member, seconds } => {
                 row.drill = Some(self.drill(key, &row, member, seconds)?.into());
             }
+            Steering::Pin => return self.pin(index, key, true),
+            Steering::Unpin => return self.pin(index, key, false),
+            Steering::DeclareOff { lost } => return self.declare_off(index, key, lost),
             Steering::JudgeDrill { member, verdict } => drills::judge(&mut row, &member, verdict)?,
         }
         self.workloads.insert(key.clone(), row);

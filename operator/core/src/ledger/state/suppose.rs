@@ -47,6 +47,7 @@ impl State {
             let rows = rows.filter_map(|name| Some((name.clone(), state.members.get(name)?)));
             rows.map(|(name, row)| (name, row.lease.epoch())).collect()
         };
+        self.suppose_lapsed(members);
         let held = epochs(self);
         // Neither is ever refused.
         let _ = self.expire_leases(index, &held);

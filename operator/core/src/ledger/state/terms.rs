@@ -52,6 +52,9 @@ impl State {
                     self.trust.erase_up_to = self.index;
                 }
                 self.level = to;
+                for member in self.members.keys().cloned().collect::<Vec<_>>() {
+                    self.update_tenures_in(self.index, &member);
+                }
                 Ok(())
             }
         }
@@ -87,6 +90,7 @@ impl State {
             member.generation = Generation(index);
             self.apply_rules_to(index, issuer);
         }
+        self.update_tenures_in(index, issuer);
         Ok(())
     }
 

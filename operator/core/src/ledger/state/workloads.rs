@@ -95,6 +95,8 @@ impl State {
             spec: stable,
             rollout,
             restarts: existing.and_then(|row| row.restarts.clone()),
+            // A lost host may still run the deleted workload of this name.
+            tenure: self.workloads.get(key).and_then(|row| row.tenure.clone()),
             drill: existing.and_then(|row| row.drill.clone()),
             home,
             generation: Generation(index),
@@ -115,7 +117,7 @@ impl State {
         }
         self.workloads.insert(key.clone(), workload);
         self.edit_lineage(index, key);
-        self.update_quorum(index, key);
+        self.follow_workload(index, key);
         self.advance_rollout(key);
         Ok(index)
     }
@@ -273,7 +275,9 @@ impl State {
         seen: Generation,
         orphan: bool,
     ) -> Result<(), Rejection> {
-        if !orphan {
+        if orphan {
+            self.check_no_handover(key)?;
+        } else {
             self.check_data_is_in_source(key)?;
         }
         let Some(workload) = self.workloads.get_mut(key) else {
@@ -285,6 +289,9 @@ impl State {
             return Ok(());
         }
         workload.removed = true;
+        if let Some(tenure) = &mut workload.tenure {
+            tenure.is_pinned = false;
+        }
         workload.generation = Generation(index);
         let keep = if orphan {
             Keep::Everything
@@ -298,6 +305,7 @@ impl State {
         self.placements.remove_all_of(key);
         self.prepared.remove_all_of(key);
         for host in hosts {
+            let keep = self.keep_at_deletion(key, &host.0, keep);
             self.require_removal(index, host, key, keep);
         }
         self.drop_if_removed(key);

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{
     Orders, QuorumOrders, Role,
     driver::{CustomKind, Driver, Probe, Site, object_at, object_name, prepend},
-    routing,
+    pod_patch, routing,
 };
 use crate::{
     id::WorkloadKey,
@@ -49,10 +49,10 @@ pub(super) static DRIVER: Driver = Driver {
 pub(super) const POSTGRES_USER: u64 = 26;
 
 /// The name of the external cluster that followers stream from.
-const SOURCE: &str = "hanse-source";
+pub(super) const SOURCE: &str = "hanse-source";
 
 /// The same server for the first copy, whose client cannot check `target_session_attrs`.
-const FIRST_COPY: &str = "hanse-first-copy";
+pub(super) const FIRST_COPY: &str = "hanse-first-copy";
 
 /// The operator's own lag is 0 in a follower that has lost its connection, so it cannot bound a loss. The two times of the last message are
 /// equal in a new connection that has had no message yet. The time of a commit is by the primary's clock, so it counts only up to the receipt
@@ -302,12 +302,8 @@ fn annotate(cluster: &mut Value, site: &Site<'_>) {
     );
     let has_archive =
         !(cluster["spec"]["backup"].is_null() && cluster["spec"]["plugins"].is_null());
+    pod_patch::add_fence(cluster, &fence);
     let annotations = object_at(cluster, &["metadata", "annotations"]);
-    let own = annotations["cnpg.io/podPatch"].as_str().unwrap_or_default();
-    let mut operations: Vec<Value> = serde_json::from_str(own).unwrap_or_default();
-    operations.push(json!({"op": "add", "path": "/spec/shareProcessNamespace", "value": true}));
-    operations.push(json!({"op": "add", "path": "/spec/initContainers/-", "value": fence}));
-    annotations["cnpg.io/podPatch"] = json!(json!(operations).to_string());
     annotations[STOP_ANNOTATION] = json!("None");
     if !has_archive {
         // With archiving on, a promoted instance restarts once.

@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::QuorumOrders;
-use crate::id::{Epoch, MemberName};
+use crate::{
+    id::{Epoch, MemberName},
+    tenure::TenureOrders,
+};
 
 /// A decision, bound to the state that its user saw. Its JSON is the value of the annotation `hanse.dev/data-request`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,4 +130,10 @@ pub struct Orders {
     /// The synchronous set of `data.commit: Quorum`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quorum: Option<Box<QuorumOrders>>,
+    /// When a successor replaced this member, in milliseconds since 1970. Files that were written later wait for a person.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaced_ms: Option<u64>,
+    /// The tenure of a `Single`, with or without data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenure: Option<Box<TenureOrders>>,
 }

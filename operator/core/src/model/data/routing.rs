@@ -12,15 +12,14 @@ use super::{
 };
 
 /// A custom parameter, which the server loads together with its `pg_hba.conf`.
-const CLOSED: &str = "hanse.closed";
+pub(super) const CLOSED: &str = "hanse.closed";
+
+/// The first rule in the `pg_hba.conf` of a closed database.
+pub(super) const REJECT: &str = "host all all all reject";
 
 /// Closes the database in the `spec` of a `Cluster`. In `pg_hba.conf`, `all` matches no physical replication.
 pub(super) fn close(spec: &mut Value) {
-    prepend(
-        object_at(spec, &["postgresql"]),
-        "pg_hba",
-        json!("host all all all reject"),
-    );
+    prepend(object_at(spec, &["postgresql"]), "pg_hba", json!(REJECT));
     object_at(spec, &["postgresql", "parameters"])[CLOSED] = json!("on");
 }
 

@@ -10,6 +10,10 @@ const MAX_PROBLEM: usize = 300;
 
 /// One answer of a pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is an independent gauge"
+)]
 pub struct Sample {
     /// The age of its copy.
     pub age: Option<Duration>,
@@ -27,6 +31,10 @@ pub struct Sample {
     pub is_disconnected: bool,
     /// Whether it refuses the primary's data.
     pub refuses_primary: bool,
+    /// Whether it also refuses an automatic rejoin.
+    pub awaits_owner: bool,
+    /// The time since the primary's mover last answered.
+    pub silence: Option<Duration>,
     /// Whether its last copy lacks a file that kept changing.
     pub is_busy: bool,
     /// The state of a database's log.
@@ -78,6 +86,8 @@ impl Probe {
             handover: whole(self.handover).map(Epoch),
             is_disconnected: whole(self.connected) == Some(0),
             refuses_primary: whole(self.diverged) == Some(1),
+            awaits_owner: whole(Some("hanse_copy_awaits_owner")) == Some(1),
+            silence: duration("hanse_primary_silence_seconds"),
             is_busy: whole(self.busy) == Some(1),
             is_writable: self.writable.and_then(number).map(|it: f64| it > 0.0),
             problem: self

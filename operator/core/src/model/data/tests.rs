@@ -1,3 +1,4 @@
+mod leaving;
 mod settings;
 
 use std::time::Duration;

@@ -208,6 +208,7 @@ pub(super) fn obey(object: &mut Value, site: &Site<'_>, orders: &Orders) {
             ("adopt", orders.adopt.map(|epoch| epoch.0.to_string())),
             ("expect", orders.expects_data.then(|| "true".to_owned())),
             ("save", discard.clone().filter(|_| orders.saves)),
+            ("replaced", orders.replaced_ms.map(|time| time.to_string())),
             ("discard", discard),
         ];
         let settings = site.spec.data.as_deref().into_iter().flat_map(settings);

@@ -96,6 +96,16 @@ pub fn stuck_in_database<'a>(
     })
 }
 
+/// Whether a pod has never been ready, or has had the time to come back by itself. `now` is in seconds since 1970.
+#[must_use]
+pub fn is_stuck_for_long(pod: &Value, now: i64) -> bool {
+    let ready = items(pod, "/status/conditions").find(|condition| condition["type"] == "Ready");
+    let since = ready.and_then(|condition| seconds(condition, "/lastTransitionTime"));
+    since.is_none_or(|since| {
+        now - since >= UNREADY_SECONDS || Some(since) <= seconds(pod, "/status/startTime")
+    })
+}
+
 fn is_controlled_by(pod: &Value, object: &Value) -> bool {
     let uid = text(object, "/metadata/uid");
     items(pod, "/metadata/ownerReferences").any(|owner| owner["uid"] == uid)

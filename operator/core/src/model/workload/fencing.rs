@@ -11,6 +11,9 @@ use crate::id::{PublicKey, WorkloadKey};
 /// The name of the container in a pod.
 const CONTAINER: &str = "hanse-fence";
 
+/// The variable in which a fence gets the UID of its pod. A fence without it is of a release that takes no extension.
+pub const FENCE_POD_VARIABLE: &str = "HANSE_FENCE_POD";
+
 const ROOT: u64 = 0;
 
 /// The annotation of a pod whose fences pause it for each copy of its volumes.
@@ -179,7 +182,11 @@ pub(crate) fn fence_container(
         ("HANSE_FENCE_WORKLOAD", workload.to_string()),
         ("HANSE_FENCE_GRACE", format!("{grace}s")),
     ];
-    let environment = environment.map(|(name, value)| json!({"name": name, "value": value}));
+    let mut environment = environment
+        .map(|(name, value)| json!({"name": name, "value": value}))
+        .to_vec();
+    let uid = json!({"fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.uid"}});
+    environment.push(json!({"name": FENCE_POD_VARIABLE, "valueFrom": uid}));
     json!({
         "name": CONTAINER,
         "securityContext": security(user),
@@ -233,12 +240,7 @@ pub fn with_running_fences(wanted: &Value, live: &Value, manager: &str) -> Optio
     let is_edited = items(&live["metadata"]["managedFields"]).any(|entry| {
         entry["manager"] != manager && entry["fieldsV1"].to_string().contains(CONTAINER)
     });
-    if is_current
-        || is_edited
-        || !has_pods_to_spare(live)
-        || !terms(old).eq(terms(new))
-        || addresses(old).is_disjoint(&addresses(new))
-    {
+    if is_current || is_edited || !has_pods_to_spare(live) || !stands_in_for(old, new) {
         return None;
     }
     let mut kept = wanted.clone();
@@ -270,6 +272,43 @@ pub(crate) fn has_pods_to_spare(live: &Value) -> bool {
     ready > Some(0) || live["kind"] == "Job" || live["kind"] == "Pod"
 }
 
+/// Whether the fence `old` does the job of the fence `new`.
+pub(crate) fn stands_in_for(old: &Value, new: &Value) -> bool {
+    terms(old).eq(terms(new)) && !addresses(old).is_disjoint(&addresses(new))
+}
+
+/// The name of the fence for the processes of `user` in the pod with this UID.
+#[must_use]
+pub fn fence_name(pod: &str, user: u64) -> String {
+    format!("{pod}.{user}")
+}
+
+/// The name of each fence of `workload` that runs in `pod`; `None` for a fence that gives no name.
+#[must_use]
+pub fn running_fences(pod: &Value, workload: &WorkloadKey) -> Vec<Option<String>> {
+    let (workload, uid) = (
+        workload.to_string(),
+        pod["metadata"]["uid"].as_str().unwrap_or_default(),
+    );
+    let mut names = Vec::new();
+    for fence in fences(&pod["spec"]) {
+        let variable = |name: &str| items(&fence["env"]).find(|variable| variable["name"] == name);
+        let runs = items(&pod["status"]["initContainerStatuses"]).any(|status| {
+            status["name"] == fence["name"] && status["state"]["running"].is_object()
+        });
+        if runs
+            && variable("HANSE_FENCE_WORKLOAD")
+                .is_some_and(|variable| variable["value"] == workload)
+        {
+            let user = fence["securityContext"]["runAsUser"]
+                .as_u64()
+                .unwrap_or(ROOT);
+            names.push(variable(FENCE_POD_VARIABLE).map(|_| fence_name(uid, user)));
+        }
+    }
+    names
+}
+
 /// The addresses at which a fence asks the operators.
 fn addresses(fence: &Value) -> BTreeSet<&str> {
     let lists = items(&fence["env"]).filter(|variable| variable["name"] == "HANSE_FENCE_ASK");
@@ -279,16 +318,18 @@ fn addresses(fence: &Value) -> BTreeSet<&str> {
         .collect()
 }
 
-/// The settings of a fence other than the addresses of the operators.
+/// The settings of a fence that an upgrade does not change.
 fn terms(fence: &Value) -> impl Iterator<Item = &Value> {
-    items(&fence["env"]).filter(|variable| variable["name"] != "HANSE_FENCE_ASK")
+    items(&fence["env"]).filter(|variable| {
+        variable["name"] != "HANSE_FENCE_ASK" && variable["name"] != FENCE_POD_VARIABLE
+    })
 }
 
 fn fences(pod: &Value) -> impl Iterator<Item = &Value> {
     items(&pod["initContainers"]).filter(|container| is_fence(container))
 }
 
-fn is_fence(container: &Value) -> bool {
+pub(crate) fn is_fence(container: &Value) -> bool {
     let name = container["name"].as_str().unwrap_or_default();
     name == CONTAINER
         || name

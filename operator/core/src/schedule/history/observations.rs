@@ -106,7 +106,13 @@ impl Observations {
         member: &MemberName,
     ) -> bool {
         let is_awaited = |about: &WorkloadObservations| about.awaited.contains(member);
-        workload.spec.moves_after().is_none() || self.get(key).is_some_and(is_awaited)
+        match &workload.tenure {
+            Some(tenure) if tenure.is_declared_off() => false,
+            Some(tenure) if tenure.is_pinned => true,
+            Some(_) | None => {
+                workload.spec.moves_after().is_none() || self.get(key).is_some_and(is_awaited)
+            }
+        }
     }
 
     /// Sets the replicas that the timetable of a simulated `spec` asks for at `time`.

@@ -6,7 +6,7 @@ use std::{cmp::Reverse, time::Duration};
 
 use super::{
     desired::{Desired, DesiredShares, Selection},
-    modes, reasons, standby,
+    modes, reasons, standby, tenure,
 };
 use crate::{
     command::PlacementChange,
@@ -28,6 +28,9 @@ use crate::{
 
 /// The exclusions that forbid no copy in a member, and usually pass.
 const PASSING: [&str; 5] = ["LeaseNotHeld", "Cordoned", DRAINED, "Tainted", "NoKey"];
+
+/// The difference between the wall clocks of the leader and a follower that the wait for a last copy allows for.
+const CLOCK_MARGIN: Duration = Duration::from_secs(1);
 
 /// The desired for the primary, and why it is not placed as it should be.
 pub(crate) fn primary(context: &WorkloadContext<'_>, rules: &DataRules) -> Selection {
@@ -268,6 +271,9 @@ fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) 
 
 /// Replaces a lost source by the newest copy, if that is within `maxLoss` or the user accepts the loss.
 fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -> Selection {
+    if let Some(waits) = living_source(context, lineage) {
+        return (DesiredShares::new(), Some(waits));
+    }
     let (source, successors) = (&lineage.source, successors(context));
     let newest = successors.first();
     let absence = if context.view.holds_lease(source) {
@@ -319,6 +325,32 @@ fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules
         );
     }
     (desired, waits)
+}
+
+/// Why a lost source is not replaced while its mover answers a follower. Without a fence, only its operators could have stopped the
+/// application, and these may be gone. With a fence, the next copy has all writes.
+fn living_source(context: &WorkloadContext<'_>, lineage: &Lineage) -> Option<String> {
+    let (state, key, source) = (context.view.state, context.key, &lineage.source);
+    if context.view.holds_lease(source)
+        || !state.may_still_host(key, source)
+        || state.is_host_given_up(key)
+    {
+        return None;
+    }
+    let (follower, copy) = copies(context)
+        .into_iter()
+        .find(|(name, copy)| copy.reaches_primary && context.view.holds_lease(name))?;
+    if !context.workload.spec.has_fences() {
+        let remedy = tenure::how_to_fail_over(context);
+        return Some(format!(
+            "{source} is lost and may still run it, because {follower} still reaches its volumes: {remedy}"
+        ));
+    }
+    let patience = state.tenure(key)?.binding.patience.limit()?;
+    let frozen = Duration::from_millis(state.source_lost_ms(lineage)) + patience + CLOCK_MARGIN;
+    let lacks_writes = Duration::from_millis(copy.as_of_ms?) < frozen;
+    (lacks_writes && copy.keeps_up() && copy.is_current)
+        .then(|| format!("{source} is lost: waiting until {follower} has copied its last writes"))
 }
 
 /// The rows that add and remove followers, and whether there are too few. A follower goes only when others have current copies, or when
@@ -464,7 +496,14 @@ fn is_full_follower(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
 }
 
 fn can_take_over(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
-    context.may_host(name) && !context.view.is_unresponsive(name) && context.has_room(name)
+    let (state, key) = (context.view.state, context.key);
+    let confirms_stop = state
+        .tenure(key)
+        .is_some_and(|tenure| context.view.holds_lease(&tenure.host));
+    context.may_host(name)
+        && !context.view.is_unresponsive(name)
+        && context.has_room(name)
+        && (confirms_stop || state.is_successor(key, name))
 }
 
 /// The followers with their reports, the newest copy first. A position counts only within its timeline.

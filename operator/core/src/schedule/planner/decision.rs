@@ -19,6 +19,7 @@ use crate::{
             reasons::NO_ROOM,
             standby,
             surge::SurgeBudget,
+            tenure,
         },
         share::ranking,
         soft_state::SoftState,
@@ -135,6 +136,7 @@ impl Planner {
             (Mode::Single, None) => modes::single(&context),
             (Mode::Single, Some(rules)) => data::primary(&context, rules),
         };
+        let selection = tenure::keep_lost_host(&context, selection);
         let selection = jobs::restart_cleanly(&context, selection);
         let (desired, unplaced) = quota::within_quota(&context, selection);
         let (standbys, lacks_standby) = match workload.spec.data {

@@ -2,6 +2,7 @@
 
 mod decisions;
 mod quorum;
+mod tenures;
 
 use proptest::prelude::*;
 
@@ -42,6 +43,17 @@ fn spec() -> WorkloadSpec {
 impl Federation {
     /// The primary is in acme-1, and the others follow and have no copy yet.
     fn with_followers() -> Self {
+        let mut federation = Self::with_unconfirmed_followers();
+        federation.confirm_terms();
+        federation
+    }
+
+    fn confirm_terms(&mut self) {
+        let tenure = self.state.tenure(&key()).unwrap().clone();
+        self.state.confirm_terms(&tenure.host, &key(), tenure.epoch);
+    }
+
+    fn with_unconfirmed_followers() -> Self {
         let mut federation = Self::of(&MEMBERS);
         federation.state.level = Level::NEWEST;
         federation.state.time_ms = NOW_MS;

@@ -243,6 +243,7 @@ fn a_gateway_learns_only_the_tenants_that_its_member_hosts() {
             keep: crate::state::Keep::Volumes,
             stops: false,
             deleted: false,
+            erases: false,
             idle: false,
             moves: false,
         },

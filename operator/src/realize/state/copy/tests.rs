@@ -10,6 +10,7 @@ fn target(driver: DataDriver, role: Role) -> Target {
         namespace: String::new(),
         selector: String::new(),
         max_loss: Duration::from_secs(30),
+        reached_for: REACHED_FOR,
         quorum: None,
         completed: 0,
         consistency: Consistency::Live,

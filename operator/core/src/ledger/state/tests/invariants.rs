@@ -40,6 +40,7 @@ fn owe(state: &mut State, host: &str) {
         idle: false,
         moves: false,
         deleted: false,
+        erases: false,
     };
     state.removals.insert(workload(WEB), member(host), removal);
 }

@@ -171,7 +171,7 @@ fn only_a_sealed_database_with_a_hard_stop_and_no_other_pod_starts_before_the_fe
         federation.attest("acme-3", 71);
         assert!(!federation.admits("acme-2", &lost));
         assert_eq!(federation.admits("acme-3", &lost), starts);
-        assert_eq!(federation.step(), "acme-1 - (acme-1 was lost)");
+        assert_eq!(federation.step() == "acme-1 - (acme-1 was lost)", starts);
         assert_eq!(federation.step().starts_with("acme-3 "), starts);
     }
 }

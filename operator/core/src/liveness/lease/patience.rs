@@ -1,0 +1,103 @@
+//! The leader's timers for lost hosts with a limited patience.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use super::{Lessor, on_the_slowest_clock, stopped_after};
+use crate::{
+    id::{Epoch, MemberName, WorkloadKey},
+    state::State,
+    tenure::Lapse,
+};
+
+/// The most rows of one command.
+const MAX_LAPSES: usize = 100;
+
+/// The wait for one member.
+#[derive(Debug)]
+pub(super) struct Wait {
+    /// The entry that ended its lease.
+    lost: Epoch,
+    /// When its last lease has ended on this clock.
+    since: Duration,
+    workloads: Vec<WorkloadKey>,
+}
+
+/// The patience of `host`, while the ledger waits for its end.
+fn open_patience(state: &State, key: &WorkloadKey, host: &MemberName) -> Option<Duration> {
+    let tenure = state
+        .tenure(key)
+        .filter(|tenure| tenure.host == *host && tenure.lapse < Some(Lapse::Stop))?;
+    tenure
+        .binding
+        .patience
+        .limit()
+        .filter(|patience| !patience.is_zero())
+}
+
+impl Lessor {
+    pub(super) fn sync_patience(&mut self, now: Duration, state: &State, name: &MemberName) {
+        let lease = state.members.get(name).map(|member| member.lease);
+        let Some(lease) = lease.filter(|lease| !lease.is_held()) else {
+            self.patient.remove(name);
+            return;
+        };
+        if self
+            .patient
+            .get(name)
+            .is_some_and(|wait| wait.lost == lease.epoch())
+        {
+            return;
+        }
+        let is_open = |key: &&WorkloadKey| open_patience(state, key, name).is_some();
+        // A revoked member's lease may just have been renewed, and the ledger drops its removals.
+        let (since, workloads) = if lease.is_revoked() {
+            (
+                now + self.longest,
+                state.workloads.keys().filter(is_open).cloned().collect(),
+            )
+        } else {
+            let hosted = state.placements.at(name).chain(state.removals.at(name));
+            (now, hosted.filter(is_open).cloned().collect())
+        };
+        self.patient.insert(
+            name.clone(),
+            Wait {
+                lost: lease.epoch(),
+                since,
+                workloads,
+            },
+        );
+    }
+
+    /// The waits that have come further than the ledger knows.
+    pub fn lapses_due(
+        &mut self,
+        now: Duration,
+        state: &State,
+    ) -> BTreeSet<(WorkloadKey, Epoch, Lapse)> {
+        let mut due = BTreeSet::new();
+        for (name, wait) in &mut self.patient {
+            wait.workloads
+                .retain(|key| open_patience(state, key, name).is_some());
+            for key in &wait.workloads {
+                let Some((patience, orders)) =
+                    open_patience(state, key, name).zip(state.tenure_orders(key))
+                else {
+                    continue;
+                };
+                let over = wait.since + on_the_slowest_clock(patience);
+                let stopped =
+                    over + stopped_after(self.longest, orders.grace).saturating_sub(self.longest);
+                let lapse = if now >= stopped {
+                    Lapse::Stop
+                } else {
+                    Lapse::Patience
+                };
+                if now >= over && orders.tenure.lapse < Some(lapse) && due.len() < MAX_LAPSES {
+                    due.insert((key.clone(), wait.lost, lapse));
+                }
+            }
+        }
+        due
+    }
+}
