@@ -133,6 +133,32 @@ async fn no_pool_of_the_shop_stays_on_a_former_primary() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and PostgreSQL: `.ci/run harm` runs it"]
+async fn everyday_events_restart_no_protected_application() -> Result<()> {
+    let harms = Box::pin(data::harm::run()).await?;
+    for event in [
+        "upgrade",
+        "cut_7s",
+        "typo_elsewhere_30s",
+        "egress_denied_20s",
+        "pinned_operators_away_30s",
+        "only_voter_away_60s",
+    ] {
+        assert!(
+            harms[event].values().all(|harm| !harm.restarted),
+            "{event}: {:?}",
+            harms[event]
+        );
+    }
+    let unattended = &harms["operators_away_80s"];
+    assert!(
+        !unattended["twin"].restarted && unattended.values().all(|harm| harm.lost_writes == 0),
+        "{unattended:?}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd, WordPress, MariaDB and unbound: `.ci/run applications` runs it"]
 async fn the_blog_starts_only_on_a_whole_copy() -> Result<()> {
     let by_event = &Box::pin(data::blog::run()).await?[data::BLOG.name];

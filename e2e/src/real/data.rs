@@ -6,6 +6,7 @@
 pub mod accidents;
 pub mod blog;
 pub mod gray;
+pub mod harm;
 mod kueue;
 mod latency;
 pub mod lossless;
@@ -323,6 +324,7 @@ impl Drill {
                 ensure!(
                     status["data"]["primary"] == primary
                         && status["ready"] == ready
+                        && (state != "Current" || status["failover"]["pending"].is_null())
                         && members.iter().all(has_state),
                     "{status}"
                 );

@@ -16,7 +16,14 @@ import (
 	"time"
 )
 
-const writeEvery = 50 * time.Millisecond
+// The variable WRITE_EVERY sets another pause, such as 200ms.
+var writeEvery = func() time.Duration {
+	if pause, err := time.ParseDuration(os.Getenv("WRITE_EVERY")); err == nil {
+		return pause
+	}
+	return 50 * time.Millisecond
+}()
+
 const writeTimeout = 2 * time.Second
 
 // The server reads each file for a list, and a long story writes more than ten thousand files.

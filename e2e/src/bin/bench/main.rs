@@ -9,6 +9,7 @@
 //! | [`soak`] | whatever happens though nothing fails, over bad links and with busy processors; with `--faults`, the shop through a series of faults |
 //! | [`traffic`] | the outage that a client sees on real pods, and DNS [`queries`] a second |
 //! | [`data`] | the outage and the loss of a database and a volume on real pods, and copies beside rsync and restic |
+//! | [`harm`] | the downtime that everyday events cost protected applications, beside a plain application |
 //! | [`rollout`] | the requests and writes that bad edits cost on real pods |
 //! | [`planner`] | plans alone, in memory |
 //! | [`ledger`] | decisions alone, with real disks, beside etcd |
@@ -20,6 +21,7 @@ mod crowded;
 mod data;
 mod failover;
 mod gateway;
+mod harm;
 mod ledger;
 mod path;
 mod planner;
@@ -62,6 +64,8 @@ enum Bench {
     Data(data::Arguments),
     /// The cost of bad edits. Needs root, containerd, postgresql-15 and unbound.
     Rollout(rollout::Arguments),
+    /// The downtime of protected applications beside a plain application. Needs root, containerd and postgresql-15.
+    Harm(harm::Arguments),
     /// What a plan costs.
     Planner(planner::Arguments),
     /// What a decision costs.
@@ -79,6 +83,7 @@ async fn main() -> Result<()> {
         Bench::Traffic(arguments) => traffic::run(arguments).await,
         Bench::Data(arguments) => data::run(arguments).await,
         Bench::Rollout(arguments) => rollout::run(arguments).await,
+        Bench::Harm(arguments) => harm::run(arguments).await,
         Bench::Planner(arguments) => planner::run(&arguments),
         Bench::Ledger(arguments) => ledger::run(arguments).await,
     }

@@ -61,6 +61,7 @@ pub async fn run() -> Result<Outcomes> {
     drill.await_sound_blog(HOME).await?;
     drill.judge("power_loss", &[CUSTOMER], Some(SOURCE)).await?;
     drill.fleet.power_on(SOURCE).await?;
+    drill.give_up_late_writes().await?;
     // The drill has ended, so only the owner moves the blog back.
     drill.await_follower(HOME, SOURCE).await?;
     drill
@@ -80,6 +81,25 @@ async fn script(name: &str, argument: &Path) -> Result<String> {
 }
 
 impl Drill {
+    /// `MariaDB` writes at each start, so the source's files wait for their owner if the kubelet was faster than the hold.
+    async fn give_up_late_writes(&self) -> Result<()> {
+        let followed = await_condition("the source follows", SOON, async || {
+            let status = self.status(BLOG).await?;
+            if status.to_string().contains("WritesSetAside") {
+                let screen = self
+                    .shell(HOME, "kubectl hanse status -n shop || true")
+                    .await?;
+                ensure!(screen.contains("WritesSetAside"), "{screen}");
+                writeln!(io::stderr(), "{screen}")?;
+                self.shell(HOME, "kubectl hanse resync shop/blog bergen --yes")
+                    .await?;
+            }
+            ensure!(copy_in(&status, SOURCE)?["state"] == "Current", "{status}");
+            Ok(())
+        });
+        Ok(followed.await?)
+    }
+
     async fn sql(&self, member: &str, statements: &str) -> Result<String> {
         let client = format!(
             r#"MYSQL_PWD=$MARIADB_PASSWORD mariadb -uwordpress wordpress -Ne "{statements}""#
@@ -112,6 +132,7 @@ impl Drill {
             let copy = copy_in(&status, follower)?;
             ensure!(
                 status["data"]["primary"] == primary
+                    && status["failover"]["pending"].is_null()
                     && (copy["state"] == "Current" || copy["busy"] == true),
                 "{status}"
             );

@@ -134,6 +134,30 @@ impl Writes {
         }
     }
 
+    /// The sum of the gaps of the client in `member` that ended after `since_ms`, in seconds; `None` without such a client.
+    pub(super) fn downtime_s(&self, member: &str, since_ms: u64) -> Option<f64> {
+        let own = self.by_id.iter().filter(|(id, _)| id.starts_with(member));
+        let mut times: Vec<_> = own.map(|(_, write)| write.acknowledged_ms).collect();
+        times.sort_unstable();
+        let pauses = times
+            .windows(2)
+            .filter(|pair| pair[1] > since_ms)
+            .map(|pair| pair[1] - pair[0]);
+        (times.last() > Some(&since_ms))
+            .then(|| seconds(pauses.filter(|pause| *pause > 1_000).sum()))
+    }
+
+    /// Whether the last write went to another server than the last write before `since_ms`.
+    pub(super) fn has_server_change(&self, since_ms: u64) -> bool {
+        let server_at = |time_ms| {
+            let earlier = self.by_id.values().filter(|write| write.at_ms <= time_ms);
+            earlier
+                .max_by_key(|write| write.at_ms)
+                .map(|write| write.server)
+        };
+        server_at(since_ms) != server_at(u64::MAX)
+    }
+
     /// The id of an acknowledged write that an event has lost.
     pub(super) fn a_lost_write(&self) -> Option<&String> {
         self.known_losses.last()

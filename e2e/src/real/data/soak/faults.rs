@@ -133,7 +133,7 @@ impl Drill {
     }
 
     /// Gives the operator's image a new tag, so that the upgrade replaces all pods of the chart.
-    async fn upgrade_chart(&self, member: &str) -> Result<()> {
+    pub(in crate::real::data) async fn upgrade_chart(&self, member: &str) -> Result<()> {
         let tag = format!("at-{}", writes::now_ms()?);
         let [old, new] = [VERSION, &tag].map(|tag| format!("{OPERATOR_REPOSITORY}:{tag}"));
         let retag = ["ctr", "--namespace=k8s.io", "images", "tag", &old, &new];

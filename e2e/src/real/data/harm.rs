@@ -1,0 +1,306 @@
+//! Everyday events hit three protected applications and a plain application, which all run in the owner's cluster.
+//!
+//! `twin` is the plain file server after `kubectl hanse federate`. `files` has a fence, and `orders` is `PostgreSQL` with a quorum. All three
+//! have the patience that the CLI writes. An event is an error if two servers took writes at once, or if an unreported write is missing.
+
+mod events;
+mod leave;
+
+use std::{
+    collections::BTreeMap,
+    io::{self, Write as _},
+};
+
+use anyhow::{Context as _, Result, ensure};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use self::events::Event;
+use super::{Clients, Drill, FILES, HOME, ORDERS, Store, setup, writes::now_ms};
+use crate::condition::{SOON, await_condition};
+
+const PLAIN: Store = Store {
+    name: "plain",
+    kind: "files",
+    address: "plain:8080",
+};
+const TWIN: Store = Store {
+    name: "twin",
+    kind: "files",
+    address: "twin:8080",
+};
+const PROTECTED: [Store; 3] = [TWIN, FILES, ORDERS];
+
+/// The member whose clients call through the gateways.
+const REMOTE: &str = "bergen";
+
+/// The clients write for this long after an event, so that a late stop counts too.
+const AFTERMATH_MS: u64 = 8_000;
+
+const EVENTS: [(&str, Event); 13] = [
+    ("api_server_away_40s", Event::ApiServerAway(40)),
+    ("voter_evicted", Event::VoterEvicted),
+    ("operators_killed", Event::OperatorsKilled),
+    ("cut_4s", Event::Cut(4)),
+    ("cut_7s", Event::Cut(7)),
+    ("cut_10s", Event::Cut(10)),
+    ("typo_elsewhere_30s", Event::TypoElsewhere(30)),
+    ("egress_denied_20s", Event::EgressDenied(20)),
+    ("pinned_operators_away_30s", Event::Maintenance(30)),
+    ("upgrade", Event::Upgrade),
+    ("cut_20s", Event::Cut(20)),
+    ("operators_away_80s", Event::OperatorsAway(80)),
+    ("partition_75s", Event::Partition(75)),
+];
+
+/// The cost of one event for one application.
+#[derive(Debug, Serialize)]
+#[non_exhaustive]
+pub struct Harm {
+    /// The gaps of more than a second between the writes of a client in the owner's cluster, in seconds.
+    pub down_s: f64,
+    /// The same for a client in another cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remote_down_s: Option<f64>,
+    /// The acknowledged writes that are missing.
+    pub lost_writes: usize,
+    /// Whether another process serves afterwards.
+    pub restarted: bool,
+}
+
+/// By event and application.
+pub type Harms = BTreeMap<&'static str, BTreeMap<&'static str, Harm>>;
+
+struct Bench {
+    drill: Drill,
+    harms: Harms,
+}
+
+/// Runs all events.
+pub async fn run() -> Result<Harms> {
+    let mut bench = Box::pin(Bench::start()).await?;
+    for (name, event) in EVENTS {
+        bench.endure(name, event).await?;
+        bench.settle(HOME).await?;
+    }
+    bench.drop_patience().await?;
+    bench.endure("no_patience_cut_7s", Event::Cut(7)).await?;
+    bench.settle("riga").await?;
+    bench
+        .endure("no_patience_power_loss", Event::PowerLoss("riga"))
+        .await?;
+    bench.drill.fleet.power_on("riga").await?;
+    bench.shrink_to_two().await?;
+    bench
+        .endure("only_voter_away_60s", Event::OnlyVoterAway(60))
+        .await?;
+    Box::pin(bench.leave()).await?;
+    bench.drill.fleet.end().await?;
+    Ok(bench.harms)
+}
+
+fn workload(store: Store) -> String {
+    let rules = if store.name == ORDERS.name {
+        "commit: Quorum"
+    } else {
+        "rejoin: Automatic"
+    };
+    setup::example(store)
+        .replace("maxLoss: 30s", &format!("maxLoss: 30s, {rules}"))
+        .replace("hardStop: true", "hardStop: true, after: 10s")
+}
+
+/// The objects of the example's file server under another name.
+fn plain_objects(store: Store) -> Result<String> {
+    let example = setup::example(FILES).replace(": files", &format!(": {}", store.name));
+    let workload: Value = serde_yaml::from_str(example.rsplit("---").next().unwrap_or_default())?;
+    let mut items = workload["spec"]["manifests"].clone();
+    for object in items.as_array_mut().into_iter().flatten() {
+        object["metadata"] =
+            json!({"name": store.name, "namespace": "shop", "labels": {"app": store.name}});
+    }
+    Ok(json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string())
+}
+
+impl Bench {
+    async fn start() -> Result<Self> {
+        let fleet = setup::boot("harm", &PROTECTED).await?;
+        let fleet = setup::install_with(fleet, &[FILES, ORDERS], workload).await?;
+        for machine in &fleet.machines {
+            machine.add_named_volumes("spare", 6).await?;
+        }
+        let home = fleet.machine(HOME)?;
+        for store in [PLAIN, TWIN] {
+            home.apply(&plain_objects(store)?).await?;
+        }
+        home.shell(
+            r"kubectl label namespace shop hanse.dev/source=allowed
+            kubectl -n shop rollout status statefulset/twin --timeout=2m
+            kubectl hanse federate twin -n shop -l app=twin | sed 's/owners: \[\]/owners: [fjord, daugava]/' | kubectl apply -f -",
+        )
+        .await?;
+        let mut bench = Self {
+            drill: Drill::new(fleet, &[PLAIN, TWIN, FILES, ORDERS], Clients::InPods),
+            harms: Harms::new(),
+        };
+        bench.settle(HOME).await?;
+        for (member, store) in [
+            (HOME, PLAIN),
+            (HOME, TWIN),
+            (HOME, FILES),
+            (HOME, ORDERS),
+            (REMOTE, ORDERS),
+        ] {
+            let machine = bench.drill.fleet.machine(member)?;
+            let mut client: Value = serde_json::from_str(&setup::client(machine, store))?;
+            // The copies of a faster client's files would take most of two cores.
+            client["spec"]["containers"][0]["env"] =
+                json!([{"name": "WRITE_EVERY", "value": "200ms"}]);
+            machine.apply(&client.to_string()).await?;
+        }
+        bench.drill.await_clients(&[HOME]).await?;
+        Ok(bench)
+    }
+
+    async fn endure(&mut self, name: &'static str, event: Event) -> Result<()> {
+        let since_ms = self.begin().await?;
+        Box::pin(self.happen(event)).await.context(name)?;
+        self.await_writes().await.context(name)?;
+        let mut outages = Vec::new();
+        await_condition("the outages are listed", SOON, async || {
+            outages = serde_json::from_str(
+                &self
+                    .drill
+                    .shell(HOME, "kubectl hanse outages -o json")
+                    .await?,
+            )?;
+            Ok(())
+        })
+        .await?;
+        self.measure(name, since_ms, &outages).await
+    }
+
+    /// Returns the time at which all clients write.
+    async fn begin(&mut self) -> Result<u64> {
+        self.drill.await_clients(&[HOME]).await?;
+        now_ms()
+    }
+
+    /// Waits until all clients have written at the end of the aftermath.
+    async fn await_writes(&mut self) -> Result<()> {
+        let (drill, end_ms) = (&mut self.drill, now_ms()? + AFTERMATH_MS);
+        let wrote = await_condition("all clients write", SOON, async || {
+            ensure!(now_ms()? > end_ms, "the aftermath lasts");
+            drill.read_logs()?;
+            drill
+                .writes
+                .iter()
+                .try_for_each(|writes| writes.ensure_clients_wrote(&[HOME], end_ms))
+        });
+        Ok(wrote.await?)
+    }
+
+    async fn measure(
+        &mut self,
+        event: &'static str,
+        since_ms: u64,
+        outages: &[Value],
+    ) -> Result<()> {
+        let recent = outages
+            .iter()
+            .filter(|outage| outage["timeMs"].as_u64() >= Some(since_ms));
+        let losses: Vec<_> = recent
+            .filter_map(|outage| outage["data"].as_array())
+            .flatten()
+            .collect();
+        let Drill {
+            fleet,
+            clients,
+            writes,
+            ..
+        } = &mut self.drill;
+        for writes in writes {
+            let (store, name) = (writes.store, writes.store.name);
+            let reported = losses
+                .iter()
+                .find(|loss| loss["workload"] == format!("amber/shop/{name}"));
+            let stored = await_condition("the writes are listed", SOON, async || {
+                clients.list(fleet, store).await
+            })
+            .await?;
+            let outcome = writes.judge(&stored, reported.and_then(|loss| loss["afterMs"].as_u64()));
+            let harm = Harm {
+                lost_writes: outcome
+                    .with_context(|| format!("{name}, {event}"))?
+                    .lost_writes,
+                down_s: writes
+                    .downtime_s(HOME, since_ms)
+                    .context("the client has not written")?,
+                remote_down_s: writes.downtime_s(REMOTE, since_ms),
+                restarted: writes.has_server_change(since_ms),
+            };
+            writeln!(io::stderr(), "{event}, {name}: {harm:?}")?;
+            self.harms.entry(event).or_default().insert(name, harm);
+        }
+        Ok(())
+    }
+
+    /// Moves the written workloads to `primary`, and waits until all are protected. The twin returns to its source by itself.
+    async fn settle(&self, primary: &str) -> Result<()> {
+        for (store, member) in [(FILES, primary), (ORDERS, primary), (TWIN, HOME)] {
+            await_condition(
+                format!("{} is protected in {member}", store.name),
+                2 * SOON,
+                async || {
+                    let status = self.drill.status(store).await?;
+                    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+                    let mut copies = status["data"]["copies"].as_array().into_iter().flatten();
+                    let is_protected =
+                        conditions.any(|row| row["type"] == "Protected" && row["status"] == "True");
+                    let are_current = copies.all(|copy| copy["state"] == "Current");
+                    ensure!(
+                        is_protected
+                            && are_current
+                            && status["ready"] == 1
+                            && status["failover"]["pending"].is_null(),
+                        "{status}"
+                    );
+                    if status["data"]["primary"] != member && store.name != TWIN.name {
+                        self.drill
+                            .shell(
+                                HOME,
+                                &format!(
+                                    "kubectl hanse promote shop/{} {member} --yes",
+                                    store.name
+                                ),
+                            )
+                            .await?;
+                    }
+                    ensure!(status["data"]["primary"] == member, "{status}");
+                    Ok(())
+                },
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    async fn drop_patience(&self) -> Result<()> {
+        let edit = r#"kubectl -n shop patch fwl files orders --type=merge -p '{"spec": {"failover": {"after": null}}}'
+            kubectl -n shop wait fwl files orders --for=jsonpath={.status.failover.after}=0s --timeout=1m"#;
+        self.drill.shell(HOME, edit).await.map(drop)
+    }
+
+    async fn shrink_to_two(&self) -> Result<()> {
+        await_condition("riga leaves", SOON, async || {
+            self.drill
+                .shell("riga", "kubectl hanse revoke riga --yes")
+                .await
+        })
+        .await?;
+        self.drill
+            .await_output(HOME, &format!("{} | wc -w", events::VOTERS), "1")
+            .await?;
+        self.settle(HOME).await
+    }
+}
