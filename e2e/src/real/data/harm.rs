@@ -74,6 +74,8 @@ pub type Harms = BTreeMap<&'static str, BTreeMap<&'static str, Harm>>;
 struct Bench {
     drill: Drill,
     harms: Harms,
+    /// The database has a client in [`REMOTE`] until its owner leaves Hanse.
+    has_remote_client: bool,
 }
 
 /// Runs all events.
@@ -89,7 +91,6 @@ pub async fn run() -> Result<Harms> {
     bench
         .endure("no_patience_power_loss", Event::PowerLoss("riga"))
         .await?;
-    bench.drill.fleet.power_on("riga").await?;
     bench.shrink_to_two().await?;
     bench
         .endure("only_voter_away_60s", Event::OnlyVoterAway(60))
@@ -142,6 +143,7 @@ impl Bench {
         let mut bench = Self {
             drill: Drill::new(fleet, &[PLAIN, TWIN, FILES, ORDERS], Clients::InPods),
             harms: Harms::new(),
+            has_remote_client: true,
         };
         bench.settle(HOME).await?;
         for (member, store) in [
@@ -192,10 +194,13 @@ impl Bench {
         let wrote = await_condition("all clients write", SOON, async || {
             ensure!(now_ms()? > end_ms, "the aftermath lasts");
             drill.read_logs()?;
-            drill
-                .writes
-                .iter()
-                .try_for_each(|writes| writes.ensure_clients_wrote(&[HOME], end_ms))
+            for writes in &drill.writes {
+                writes.ensure_clients_wrote(&[HOME], end_ms)?;
+                if self.has_remote_client && writes.store.name == ORDERS.name {
+                    writes.ensure_clients_wrote(&[REMOTE], end_ms)?;
+                }
+            }
+            Ok(())
         });
         Ok(wrote.await?)
     }
@@ -236,7 +241,9 @@ impl Bench {
                 down_s: writes
                     .downtime_s(HOME, since_ms)
                     .context("the client has not written")?,
-                remote_down_s: writes.downtime_s(REMOTE, since_ms),
+                remote_down_s: writes
+                    .downtime_s(REMOTE, since_ms)
+                    .filter(|_| self.has_remote_client),
                 restarted: writes.has_server_change(since_ms),
             };
             writeln!(io::stderr(), "{event}, {name}: {harm:?}")?;
@@ -292,12 +299,11 @@ impl Bench {
     }
 
     async fn shrink_to_two(&self) -> Result<()> {
-        await_condition("riga leaves", SOON, async || {
+        for member in [HOME, REMOTE] {
             self.drill
-                .shell("riga", "kubectl hanse revoke riga --yes")
-                .await
-        })
-        .await?;
+                .shell(member, "kubectl hanse expel daugava --yes")
+                .await?;
+        }
         self.drill
             .await_output(HOME, &format!("{} | wc -w", events::VOTERS), "1")
             .await?;

@@ -16,6 +16,7 @@ const CLAIMS: &str = "kubectl -n amber--shop get pvc -o name";
 impl Bench {
     pub(super) async fn leave(&mut self) -> Result<()> {
         let since_ms = self.begin().await?;
+        self.has_remote_client = false;
         self.drill.shell(HOME, DELETE).await?;
         self.drill.await_output(HOME, ADDED, "").await?;
         self.await_writes().await?;
