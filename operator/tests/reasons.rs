@@ -9,7 +9,9 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use hanse_crds::condition::{LEFT_BEHIND, RECOVERING, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING};
+use hanse_crds::condition::{
+    LEFT_BEHIND, RECOVERING, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TERMS_PENDING, WRITES_SET_ASIDE,
+};
 
 fn read(path: &str) -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -79,6 +81,8 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
             RECOVERING,
             SOURCE_NOT_CAPTURED,
             SOURCE_UPGRADING,
+            TERMS_PENDING,
+            WRITES_SET_ASIDE,
         ]
         .map(str::to_owned),
     );
