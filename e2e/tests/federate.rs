@@ -453,3 +453,22 @@ async fn the_mover_follows_the_application_off_a_drained_node() -> Result<()> {
     fleet.await_ready(SOURCE, "wiki", "shop").await?;
     fleet.end().await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run rare` runs it"]
+async fn an_uninstalled_release_loses_its_claim_and_can_leave() -> Result<()> {
+    let mut fleet = source_with_a_volume("uninstalled-source").await?;
+    await_common_node(&fleet).await?;
+    // Helm waits for the end of the claim, which the mover has mounted.
+    let uninstall = ["uninstall", "wiki", "-n", "shop", "--wait", "--timeout=1m"];
+    fleet.cluster(SOURCE)?.helm(&uninstall).await?;
+    let delete = ["delete", "fwl/wiki", "-n", "shop", "--timeout=1m"];
+    fleet.kubectl(SOURCE, &delete).await?;
+    // The cluster has no provisioner, and binds no released volume by itself.
+    let unbind = r#"--patch={"spec": {"claimRef": null}}"#;
+    fleet
+        .kubectl(SOURCE, &["patch", "pv", "first", "second", unbind])
+        .await?;
+    helm(&mut fleet, &["--set=volume=true,replicas=1", "--wait"]).await?;
+    fleet.end().await
+}
