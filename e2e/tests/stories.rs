@@ -72,6 +72,8 @@ mod operators;
 mod packages;
 #[path = "parts.rs"]
 mod parts;
+#[path = "patience.rs"]
+mod patience;
 #[path = "placement.rs"]
 mod placement;
 mod postgresql;
