@@ -126,6 +126,9 @@ pub struct DataStatus {
     /// read one by one while the application writes, except in the last copy of a planned move.
     #[schemars(length(max = 32))]
     pub consistency: String,
+    /// While the workload is not placed: whether it waits for `kubectl hanse accept-loss`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaits_accept_loss: Option<bool>,
     /// The copies in other members, at most 32.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]

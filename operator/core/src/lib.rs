@@ -36,7 +36,7 @@ pub use ledger::{
 };
 pub use liveness::{active, election, failsafe, fence, lease, suspicion};
 pub use model::{
-    attestation, capacity, data, description, domain, exported, grant, health, isolation,
+    attestation, capacity, cause, data, description, domain, exported, grant, health, isolation,
     jurisdiction, price, reason, report, rights, rollout, selector, source, tenure, traffic, usage,
     workload, zone,
 };

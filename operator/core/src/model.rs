@@ -2,6 +2,7 @@
 
 pub mod attestation;
 pub mod capacity;
+pub mod cause;
 pub mod data;
 pub mod description;
 pub mod domain;

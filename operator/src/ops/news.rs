@@ -19,6 +19,7 @@ pub(super) mod rollout;
 use std::fmt::Display;
 
 use hanse_core::{
+    cause::Cause,
     id::{MemberName, OwnerName, WorkloadKey},
     reason::Reason,
     slice::{HostStanding, OwnedWorkload, PlacementPhase, Slice},
@@ -229,8 +230,7 @@ fn held_up(key: &WorkloadKey, old: Option<&OwnedWorkload>, new: &OwnedWorkload) 
 /// What a removal waits for, if that does not go by itself.
 fn hangs(host: &HostStanding) -> Option<&str> {
     let report = host.report.as_ref().filter(|_| host.removing)?;
-    // The host's words are all that the ledger has of it. They name the finalizers.
-    let hangs = report.phase == PlacementPhase::Removing && report.message.contains("finalizer");
+    let hangs = report.phase == PlacementPhase::Removing && report.has_cause(Cause::Finalizer);
     hangs.then_some(&*report.message)
 }
 

@@ -38,6 +38,7 @@ pub(super) use self::contest::Contests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
+    cause::Wait,
     health::{self, End, Health},
     id::{Digest, WorkloadKey},
     isolation::CLUSTER_SCOPED_LABEL,
@@ -174,7 +175,7 @@ impl Round<'_> {
         mut objects: Vec<BuiltObject>,
         absent: &[ObjectId],
         done: &BTreeSet<ObjectId>,
-        elsewhere: &BTreeMap<Stage, String>,
+        elsewhere: &BTreeMap<Stage, Wait>,
     ) {
         self.count_first(&objects, absent).await;
         if self.verified.is_single() && !self.leave_namespaces().await {
@@ -197,7 +198,7 @@ impl Round<'_> {
     async fn apply_stages(
         &mut self,
         objects: &[BuiltObject],
-        elsewhere: &BTreeMap<Stage, String>,
+        elsewhere: &BTreeMap<Stage, Wait>,
     ) -> bool {
         let mut later = objects;
         for current in objects.chunk_by(|left, right| left.stage == right.stage) {
@@ -212,7 +213,7 @@ impl Round<'_> {
             }
             for built in current {
                 if self.must_stop() {
-                    self.findings.waiting = Some("this member's lease to be held again".to_owned());
+                    self.findings.waiting = Some("this member's lease to be held again".into());
                     return false;
                 }
                 self.apply_one(built).await;
@@ -273,7 +274,8 @@ impl Round<'_> {
                     moves: true,
                 },
             )
-            .await;
+            .await
+            .map(Wait::from);
         found.retain(|id, _| !self.inventory.objects.contains_key(id));
         if found.is_empty() {
             return;
@@ -459,9 +461,11 @@ impl Round<'_> {
     /// Notes the first object that the next stage has to wait for.
     fn await_stage(&mut self, objects: &[BuiltObject]) {
         if self.findings.waiting.is_none() {
-            self.findings.waiting = objects
-                .iter()
-                .find_map(|built| Some(format!("{} {}", built.id, self.why_awaited(built)?)));
+            self.findings.waiting = objects.iter().find_map(|built| {
+                let message = format!("{} {}", built.id, self.why_awaited(built)?);
+                let live = self.host.live.get(&built.id).unwrap_or_default();
+                Some(health::cause_of_wait(&live).with(message))
+            });
         }
     }
 

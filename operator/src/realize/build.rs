@@ -8,6 +8,7 @@ pub(super) mod verify;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
+    cause::{Cause, Wait},
     health::{End, RUNS_ELSEWHERE},
     id::Digest,
     isolation::GUEST_LIMITS,
@@ -33,8 +34,8 @@ pub(super) struct Built<'a> {
     pub(super) absent: Vec<ObjectId>,
     /// The objects that have ended: they are not applied again, and stay if they are still there.
     pub(super) done: BTreeSet<ObjectId>,
-    /// The tasks that later stages wait for and this member does not run, in words.
-    pub(super) elsewhere: BTreeMap<Stage, String>,
+    /// The tasks that later stages wait for and this member does not run.
+    pub(super) elsewhere: BTreeMap<Stage, Wait>,
 }
 
 /// One object as it is to be applied.
@@ -83,7 +84,7 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
             Some(End::Failed { message }) => {
                 if is_awaited {
                     let what = format!("{id} to be changed: it {message}");
-                    elsewhere.insert(manifest.stage(), what);
+                    elsewhere.insert(manifest.stage(), what.into());
                 }
                 done.insert(id);
                 continue;
@@ -93,7 +94,7 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
         if !verified.share().runs_task(&manifest.id()) {
             if is_awaited {
                 let what = format!("{id} {RUNS_ELSEWHERE}");
-                elsewhere.insert(manifest.stage(), what);
+                elsewhere.insert(manifest.stage(), Cause::TaskElsewhere.with(what));
             }
             continue;
         }
@@ -606,7 +607,8 @@ mod tests {
             let built = built_for(case);
             let ids = built.objects.iter().map(|built| built.id.to_string());
             let elsewhere = built.elsewhere.iter();
-            let elsewhere = elsewhere.map(|(stage, id)| format!("{} {id}", stage.wave));
+            let elsewhere =
+                elsewhere.map(|(stage, wait)| format!("{} {}", stage.wave, wait.message));
             (
                 ids.collect::<Vec<_>>().join(", "),
                 elsewhere.collect::<Vec<_>>().join(", "),

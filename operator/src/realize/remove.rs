@@ -11,6 +11,7 @@ pub(super) mod waves;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
+    cause::Wait,
     command::Command,
     health::End,
     id::WorkloadKey,
@@ -75,7 +76,7 @@ impl Remover<'_> {
             Ok(inventory) => inventory,
             Err(error) => {
                 self.reporter
-                    .removing(key, removal.epoch, &error.to_string());
+                    .removing(key, removal.epoch, error.to_string());
                 return Next::Retry;
             }
         };
@@ -96,7 +97,7 @@ impl Remover<'_> {
                 self.reporter.removing(
                     key,
                     removal.epoch,
-                    &format!("waits for workload '{}' of its bundle", other.name),
+                    format!("waits for workload '{}' of its bundle", other.name),
                 );
                 return Next::After(LOOK_AGAIN);
             }
@@ -107,13 +108,15 @@ impl Remover<'_> {
                 Ok(pending) => pending,
                 Err(error) => {
                     self.reporter
-                        .removing(key, removal.epoch, &error.to_string());
+                        .removing(key, removal.epoch, error.to_string());
                     return Next::Retry;
                 }
             };
-            if !pending.is_empty() {
+            // `Cause::Other` sorts last.
+            if let Some(cause) = pending.iter().map(|wait| wait.cause).min() {
+                let messages: Vec<_> = pending.into_iter().map(|wait| wait.message).collect();
                 self.reporter
-                    .removing(key, removal.epoch, &pending.join("; "));
+                    .removing(key, removal.epoch, cause.with(messages.join("; ")));
                 return Next::After(WATCH_FAILED);
             }
             self.workloads.forget(key);
@@ -141,7 +144,7 @@ impl Remover<'_> {
             self.reporter.removing(
                 key,
                 removal.epoch,
-                &format!("its objects stay until the removal is certified: {why}"),
+                format!("its objects stay until the removal is certified: {why}"),
             );
             return false;
         }
@@ -187,7 +190,7 @@ impl Remover<'_> {
         key: &WorkloadKey,
         mut inventory: Inventory,
         removal: Removal,
-    ) -> Result<Vec<String>, CallError> {
+    ) -> Result<Vec<Wait>, CallError> {
         let Removal {
             keep,
             moves,
@@ -214,7 +217,7 @@ impl Remover<'_> {
             };
             let pending = Box::pin(self.guests.evict(key, &inventory, scope)).await;
             if !pending.is_empty() {
-                return Ok(pending);
+                return Ok(pending.into_iter().map(Wait::from).collect());
             }
         }
         let made = inventory.made_namespace.clone();
@@ -230,10 +233,10 @@ impl Remover<'_> {
         let Removed { mut pending, left } = removed?;
         if let Some(observed) = inventory.source.as_ref().filter(|_| pending.is_empty()) {
             let waits = Box::pin(self.sources.leave(key, observed, removal)).await?;
-            pending.extend(waits.map(|cause| format!("waiting: {cause}")));
+            pending.extend(waits.map(|cause| Wait::from(format!("waiting: {cause}"))));
         }
         if pending.is_empty() {
-            pending.extend(self.await_fences(key, removal).await?);
+            pending.extend(self.await_fences(key, removal).await?.map(Wait::from));
         }
         for left in &left {
             info!(workload = %key, left, "object retained");

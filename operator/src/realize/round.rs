@@ -79,7 +79,7 @@ impl Rounds<'_> {
             if let Some(placement) = placement {
                 self.reporter.failed(key, placement, &message);
             } else if let Some(removal) = removal {
-                self.reporter.removing(key, removal.epoch, &message);
+                self.reporter.removing(key, removal.epoch, message);
             }
             return Next::Retry;
         }
@@ -134,7 +134,7 @@ impl Rounds<'_> {
             let promised = self.tenures.promised_for(key, placement).await?;
             if !promised.is_zero() {
                 let findings = Findings {
-                    waiting: Some(PROMISE_RUNS.to_owned()),
+                    waiting: Some(PROMISE_RUNS.into()),
                     ..Findings::default()
                 };
                 self.reporter

@@ -271,7 +271,7 @@ impl Sources<'_> {
         }
         match pending {
             Ok(None) => return CHECK_EVERY,
-            Ok(cause) => findings.waiting = cause,
+            Ok(cause) => findings.waiting = cause.map(Into::into),
             Err(error) => findings.refuse("source".to_owned(), &error),
         }
         2 * LOOK_AGAIN

@@ -11,6 +11,7 @@ pub(super) mod report;
 use std::sync::Arc;
 
 use hanse_core::{
+    cause::Wait,
     id::{Epoch, WorkloadKey},
     rollout::RevisionReport,
     slice::{AssignedPlacement, PlacementPhase, PlacementReport, Reports, Slice},
@@ -112,8 +113,9 @@ impl Reporter<'_> {
         self.publish(key, self.assess(key, placement), Outcome::Stopped);
     }
 
-    pub(super) fn removing(&self, key: &WorkloadKey, epoch: Epoch, pending: &str) {
-        self.publish(key, report::of_removal(epoch), Outcome::Removing(pending));
+    pub(super) fn removing(&self, key: &WorkloadKey, epoch: Epoch, pending: impl Into<Wait>) {
+        let outcome = Outcome::Removing(pending.into());
+        self.publish(key, report::of_removal(epoch), outcome);
     }
 
     /// Builds the report, and sends it if it has changed. A failure is logged once, not with each attempt.

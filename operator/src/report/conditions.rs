@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hanse_core::{
-    domain::FailureDomain, health::RUNS_ELSEWHERE, level::Level, schedule::Gap,
+    cause::Cause, domain::FailureDomain, id::MemberName, level::Level, schedule::Gap,
     slice::OwnedWorkload, workload::ENDPOINTS_ANNOTATION,
 };
 use hanse_crds::{
@@ -226,7 +226,7 @@ fn readiness(
         (_, true, _) => ("NotPlaced", why_unplaced(facts)),
         (_, _, Some((reason, message))) => (reason, message.clone()),
         (_, _, None) if is_undecided(owned) => ("Planning", PLANNING.to_owned()),
-        (_, _, None) => ("ReplicasNotReady", with_first_missing(counts, placed)),
+        (_, _, None) => ("ReplicasNotReady", with_first_missing(counts, facts)),
     }
 }
 
@@ -310,12 +310,16 @@ fn failure(placed: &[&PlacementStatus]) -> Option<(&'static str, String)> {
 }
 
 /// The counts, and what the first host says that is not done: it need not be a replica.
-fn with_first_missing(counts: String, placed: &[&PlacementStatus]) -> String {
+fn with_first_missing(counts: String, facts: &Facts<'_>) -> String {
     // The host that runs a task knows more than the hosts that wait for it.
+    let awaits_task = |member: &str| {
+        let host = facts.owned.hosts.get(&member.parse::<MemberName>().ok()?)?;
+        Some(host.report.as_ref()?.has_cause(Cause::TaskElsewhere))
+    };
+    let placed = facts.placed.iter();
     let lagging = placed
-        .iter()
         .filter(|it| it.state == PlacementState::Applied)
-        .min_by_key(|it| it.message.contains(RUNS_ELSEWHERE));
+        .min_by_key(|it| awaits_task(&it.member) == Some(true));
     match lagging {
         Some(it) if !it.message.is_empty() => format!("{counts}; {}: {}", it.member, it.message),
         Some(_) | None => counts,

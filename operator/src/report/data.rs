@@ -1,6 +1,7 @@
 //! `status.data` and the condition `Protected`. Pure.
 
 use hanse_core::{
+    cause::Cause,
     data::CopyReport,
     id::{MemberName, WorkloadKey},
     level::Level,
@@ -46,6 +47,7 @@ pub(super) fn status(
             Consistency::Live => owned.spec.driver()?.consistency.to_owned(),
             method => format!("{method:?}"),
         },
+        awaits_accept_loss: owned.diagnosis.cause.map(|it| it == Cause::LossNotAccepted),
         copies: copies.take(MAX_COPIES).collect(),
         older: owned
             .source_copy()

@@ -1,6 +1,7 @@
 //! Turns the status of a workload into a decision, with its consequence in words. Pure. An error is the reason for a refusal.
 
 use hanse_core::{
+    cause::{Cause, older::cause_in},
     data::DataDecision,
     id::{Epoch, MemberName},
 };
@@ -151,10 +152,9 @@ pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<
 /// Chooses the newest copy that can take over.
 pub(super) fn accept_loss(status: &FederatedWorkloadStatus) -> Result<Plan, String> {
     let data = data(status)?;
-    let mut conditions = status.conditions.iter();
-    if !conditions
-        .any(|row| row.type_ == PLACED && row.message.contains("kubectl hanse accept-loss"))
-    {
+    let mut placed = status.conditions.iter().filter(|row| row.type_ == PLACED);
+    let by_message = || placed.any(|row| cause_in(&row.message) == Cause::LossNotAccepted);
+    if !data.awaits_accept_loss.unwrap_or_else(by_message) {
         return Err(
             "it does not wait for a loss to be accepted: see its condition Placed".to_owned(),
         );

@@ -74,6 +74,7 @@ mod trust;
 mod workload_table;
 mod workloads;
 
+pub use crate::cause::older::QUOTA_EXCEEDED;
 pub use crate::{
     command::{Basis, CircleRef, KeyShare, NextKey, OutageCost, Surge},
     workload::Keep,
@@ -88,7 +89,7 @@ pub use membership::FOUNDER_NODE;
 pub use outages::{DataLoss, MAX_OUTAGES, Outage};
 pub use outcome::{Outcome, Rejection};
 pub use placements::MAX_PLAN_ROWS;
-pub use quotas::{QUOTA_EXCEEDED, QuotaUse};
+pub use quotas::QuotaUse;
 pub use rows::{
     Completion, Counter, FailedTask, Invitation, Issuer, Lease, Member, MemberTrust, Placement,
     Removal, Rollout, Seat, Workload,

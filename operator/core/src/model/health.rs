@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use self::fields::{number, text};
 use crate::{
+    cause::Cause,
     id::{Epoch, Generation},
     report::{PlacementPhase, PlacementReport},
     workload::{GroupKind, ManifestId, Readiness, ScalePath, ScaleTarget, Share},
@@ -96,6 +97,27 @@ impl Health {
 #[must_use]
 pub fn assess(object: &Value) -> Health {
     unsettled(object).unwrap_or_else(|| kinds::assess(object))
+}
+
+/// The cause for which the rule of its kind finds `object` progressing.
+#[must_use]
+pub fn cause_of_wait(object: &Value) -> Cause {
+    if unsettled(object).is_some() || !matches!(kinds::assess(object), Health::Progressing { .. }) {
+        Cause::Other
+    } else if GroupKind::of(object).is_any_job() {
+        jobs::cause(object)
+    } else {
+        cause_in_pod(object)
+    }
+}
+
+/// The cause that [`pods_say`] names for a pod.
+#[must_use]
+pub fn cause_in_pod(pod: &Value) -> Cause {
+    match fields::condition(pod, "PodScheduled") {
+        Some(("False", "Unschedulable", _)) => Cause::NoNode,
+        _ => Cause::Other,
+    }
 }
 
 /// Why the status of `object` says nothing: it is being deleted, or its controller has not seen its newest generation.
@@ -196,6 +218,7 @@ pub fn report(
     rules: &Rules,
 ) -> PlacementReport {
     let mut worst = (PlacementPhase::Ready, String::new());
+    let mut cause = None;
     let mut live = objects.iter().filter_map(|it| it.object);
     let waits = live.any(kinds::is_waiting_job);
     for Observed {
@@ -225,6 +248,7 @@ pub fn report(
         if badness(phase) > badness(worst.0) {
             let ManifestId { group_kind, name } = id;
             worst = (phase, format!("{} '{name}' {message}", group_kind.kind));
+            cause = object.map(cause_of_wait).filter(|it| *it != Cause::Other);
         }
     }
     let (mut ready, mut desired, mut scaled_by) = (0_u32, 0_u32, None);
@@ -273,6 +297,7 @@ pub fn report(
         desired: scaled_by.is_some().then_some(desired),
         scaled_by,
         message: bounded(&worst.1),
+        causes: cause.into_iter().collect(),
     }
 }
 

@@ -1,10 +1,11 @@
 //! A host's report about one placement.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    cause::{Cause, older},
     data::CopyReport,
     id::{Epoch, Generation},
     rollout::RevisionReport,
@@ -55,6 +56,9 @@ pub struct PlacementReport {
     pub scaled_by: Option<String>,
     /// The object that is furthest from ready, and why; empty when all are ready. At most 1,024 characters.
     pub message: String,
+    /// The causes that the message names. A host that is ready, or below level 5, sends none.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub causes: BTreeSet<Cause>,
     /// The addresses for `spec.traffic`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<Arc<SignedEndpoints>>,
@@ -85,26 +89,30 @@ pub enum Uncaptured {
     LeftBehind(String),
 }
 
-/// Phrases in a report's message that the leader acts on. Operators of earlier releases can read such a report, unlike a new phase.
-pub(crate) const QUEUED: &str = "waits for its admission by Kueue";
-pub(crate) const STARTS_PODS: &str = "is starting its pods";
-pub(crate) const NO_NODE: &str = "has no node: ";
-
 impl PlacementReport {
+    /// Whether the host reports this cause.
+    #[must_use]
+    pub fn has_cause(&self, cause: Cause) -> bool {
+        if self.causes.is_empty() {
+            return older::report_names(&self.message, cause);
+        }
+        self.causes.contains(&cause)
+    }
+
     /// Whether a job waits in the host's Kueue.
     pub(crate) fn is_queued(&self) -> bool {
-        self.phase == PlacementPhase::Applied && self.message.contains(QUEUED)
+        self.phase == PlacementPhase::Applied && self.has_cause(Cause::Queued)
     }
 
     /// Whether a job exists, and some of its pods are not ready yet.
     pub(crate) fn awaits_job(&self) -> bool {
         self.is_queued()
-            || self.phase == PlacementPhase::Applied && self.message.contains(STARTS_PODS)
+            || self.phase == PlacementPhase::Applied && self.has_cause(Cause::StartingPods)
     }
 
     /// Whether a pod is unschedulable.
     pub(crate) fn lacks_node(&self) -> bool {
-        self.phase == PlacementPhase::Applied && self.message.contains(NO_NODE)
+        self.phase == PlacementPhase::Applied && self.has_cause(Cause::NoNode)
     }
 
     /// Whether it is about the placement of this epoch and generation, and no earlier one.

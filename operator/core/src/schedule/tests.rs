@@ -12,6 +12,7 @@ use serde_json::json;
 use super::*;
 use crate::{
     capacity::Capacities,
+    cause::{Cause, older},
     command::{Command, PlacementChange, Scheduling, SignedCommand},
     domain::FailureDomain,
     grant::{Grant, GrantedNamespaces, Grantee, GuestLimits, PodSecurity},
@@ -215,6 +216,7 @@ impl Federation {
             endpoints: None,
             is_failing: false,
             uncaptured: None,
+            causes: [].into(),
             copy: None,
             rollout: None,
             rolls_out: false,
@@ -328,6 +330,13 @@ fn found(planner: &Planner) -> BTreeMap<WorkloadKey, (Option<String>, Findings)>
     let found = diagnoses.map(|(key, diagnosis)| {
         let shared = &planner.findings()[&diagnosis.findings];
         let findings = diagnosis.own.as_ref().unwrap_or(shared).clone();
+        // An older home has only the message. No home reads `NoRoom`.
+        if diagnosis.cause != Some(Cause::NoRoom) {
+            assert_eq!(
+                diagnosis.cause,
+                diagnosis.unplaced.as_deref().map(older::cause_in)
+            );
+        }
         (key.clone(), (diagnosis.unplaced.clone(), findings))
     });
     found.collect()

@@ -3,10 +3,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use hanse_core::{
+    cause::{Cause, older},
     command::Command,
     id::{Digest, FederationId, Generation, WorkloadKey},
     slice::OwnedWorkload,
-    state::{Outcome, QUOTA_EXCEEDED, Rejection},
+    state::{Outcome, Rejection},
     workload::WorkloadSpec,
 };
 use hanse_crds::{FederatedWorkload, names};
@@ -362,7 +363,7 @@ impl Round<'_> {
         match rejection {
             // A newer slice will show the edit that was accepted before, or that the old workload is removed.
             Rejection::Conflict { .. } | Rejection::BeingRemoved => Step::Finished(Next::Retry),
-            Rejection::Invalid { reason } if reason.starts_with(QUOTA_EXCEEDED) => {
+            Rejection::Invalid { reason } if older::cause_in(reason) == Cause::OverQuota => {
                 self.remember(|memory| memory.refused = Some((Some(digest), Instant::now())));
                 self.set_problem(problem(generation, "QuotaExceeded", reason.clone()));
                 Step::Finished(Next::After(PROPOSE_AGAIN))

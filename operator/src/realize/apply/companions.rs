@@ -42,7 +42,7 @@ impl Round<'_> {
                 .refused
                 .push(format!("{words}: apply it, or see its status"));
         } else {
-            self.findings.waiting = Some(words);
+            self.findings.waiting = Some(words.into());
         }
         false
     }

@@ -106,7 +106,7 @@ impl Round<'_> {
         {
             objects.delete(id, version, &found).await?;
         }
-        self.findings.waiting = Some(format!("{id} is being recreated"));
+        self.findings.waiting = Some(format!("{id} is being recreated").into());
         Ok(())
     }
 }

@@ -98,7 +98,7 @@ impl Round<'_> {
     /// Has the next round treat the job as Kueue's. Returns true.
     fn note_kueue(&mut self, id: &ObjectId) -> bool {
         self.record.under_kueue.insert(id.clone());
-        self.findings.waiting = Some(format!("{id} is being handed to Kueue"));
+        self.findings.waiting = Some(format!("{id} is being handed to Kueue").into());
         self.findings.transient = true;
         true
     }

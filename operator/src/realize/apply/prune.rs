@@ -118,7 +118,7 @@ impl Round<'_> {
             ..self.terms(Departure::Pruned)
         };
         if let Some(pending) = self.remove_and_record(&due, terms).await {
-            self.findings.waiting.get_or_insert(pending);
+            self.findings.waiting.get_or_insert_with(|| pending.into());
         }
     }
 
@@ -204,7 +204,7 @@ impl Round<'_> {
             ..self.terms(Departure::Moved)
         };
         if let Some(pending) = self.remove_and_record(&moved, terms).await {
-            self.findings.waiting = Some(pending);
+            self.findings.waiting = Some(pending.into());
         }
         !self.inventory.objects.keys().any(is_elsewhere)
     }
@@ -260,7 +260,7 @@ impl Round<'_> {
         {
             Ok(removal) => {
                 self.record.left.extend(removal.left);
-                removal.pending.into_iter().next()
+                removal.pending.into_iter().next().map(|wait| wait.message)
             }
             Err(error) => {
                 self.findings.refuse("removal", &error);

@@ -61,7 +61,7 @@ impl Guests<'_> {
                 self.reporter.refused(key, placement, &pending.join("; "));
             } else if let Some(removal) = slice.removals.get(key) {
                 self.reporter
-                    .removing(key, removal.epoch, &pending.join("; "));
+                    .removing(key, removal.epoch, pending.join("; "));
             }
         }
         Next::After(AGAIN)

@@ -7,7 +7,8 @@ use std::{
 };
 
 use hanse_core::{
-    health::{Startup, has_failing_container, pods_say},
+    cause::Wait,
+    health::{Startup, cause_in_pod, has_failing_container, pods_say},
     workload::{ManifestId, references},
 };
 use k8s_openapi::{
@@ -59,7 +60,7 @@ pub(crate) struct PodList {
 struct TroubledPod {
     /// Each as `key=value`.
     labels: BTreeSet<String>,
-    words: String,
+    wait: Wait,
 }
 
 struct UnreadyPod {
@@ -179,25 +180,25 @@ impl PodList {
             .and_then(|uid| self.warnings.get(&uid))
             .filter(|_| data["status"]["phase"] == "Pending");
         data["metadata"] = json!({"name": name});
+        let cause = cause_in_pod(&data);
         if let Some(words) =
             pods_say(&[data]).or_else(|| Some(format!("pod '{name}' does not start: {}", warning?)))
         {
             self.troubled.push(TroubledPod {
                 labels: labels(),
-                words,
+                wait: cause.with(words),
             });
         }
     }
 
     /// Why the pods with these labels, as `a=b,c=d`, do not start, or why the object with this UID cannot create them.
-    pub(crate) fn trouble(&self, labels: &str, uid: &str) -> Option<String> {
+    pub(crate) fn trouble(&self, labels: &str, uid: &str) -> Option<Wait> {
         let pod = self
             .troubled
             .iter()
             .find(|pod| is_selected(&pod.labels, labels));
-        pod.map(|pod| &pod.words)
-            .or_else(|| self.warnings.get(uid))
-            .cloned()
+        pod.map(|pod| pod.wait.clone())
+            .or_else(|| self.warnings.get(uid).map(Wait::from))
     }
 
     /// Whether some pods with these labels are unready, and all of them are within the time of their startup probes.

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
+    cause::{Cause, Wait},
     data::is_added_by_driver,
     health::{labels_of_pods, runs_any},
     id::WorkloadKey,
@@ -35,7 +36,7 @@ const FOREGROUND: &str = "foregroundDeletion";
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Removed {
     /// Each object that is still there, with the cause of its wait.
-    pub(crate) pending: Vec<String>,
+    pub(crate) pending: Vec<Wait>,
     /// Each object that stays although it is no longer part of the workload, with the reason.
     pub(crate) left: Vec<String>,
 }
@@ -43,7 +44,7 @@ pub(crate) struct Removed {
 /// The result for one object.
 enum Fate {
     Gone,
-    Going(String),
+    Going(Wait),
     Left(String),
 }
 
@@ -75,8 +76,8 @@ pub(crate) async fn remove(
         for (id, entry) in wave {
             let is_guest = inventory.made_namespace.as_ref() == Some(&id.namespace);
             match remove_one(objects, key, terms, &id, &entry, is_guest).await? {
-                Fate::Going(why) => {
-                    removed.pending.push(format!("{id} {why}"));
+                Fate::Going(Wait { cause, message, .. }) => {
+                    removed.pending.push(cause.with(format!("{id} {message}")));
                     continue;
                 }
                 Fate::Left(why) => removed.left.push(format!("{id} stays: {why}")),
@@ -114,7 +115,7 @@ async fn remove_one(
     let stops = terms.moves && !entry.made;
     if stops {
         if let Some(why) = ends(objects, id, entry, &object).await? {
-            return Ok(Fate::Going(why));
+            return Ok(Fate::Going(why.into()));
         }
         objects.unfence(id, version, &object).await?;
     }
@@ -146,7 +147,7 @@ async fn remove_one(
             && terms.departure != Departure::Deleted
             && let Some(pending) = ends(objects, id, entry, &object).await?
         {
-            return Ok(Fate::Going(pending));
+            return Ok(Fate::Going(pending.into()));
         }
         if is_guest {
             namespace::keep(&objects.client, &id.namespace).await?;
@@ -170,10 +171,10 @@ async fn remove_one(
         return Ok(Fate::Left(users));
     }
     if keep == Keep::Volumes && !claims::release(objects, id, version, &object).await? {
-        return Ok(Fate::Going("is releasing its claims".to_owned()));
+        return Ok(Fate::Going("is releasing its claims".into()));
     }
     objects.delete(id, version, &object).await?;
-    Ok(Fate::Going("is being deleted".to_owned()))
+    Ok(Fate::Going("is being deleted".into()))
 }
 
 /// How an object is stopped; `None` if nobody can say.
@@ -215,18 +216,17 @@ pub(crate) async fn ends(
 }
 
 /// The cause of the wait of an object that is being deleted.
-fn waits_for(object: &DynamicObject) -> String {
+fn waits_for(object: &DynamicObject) -> Wait {
     let finalizers = object.metadata.finalizers.iter().flatten();
     let others: Vec<_> = finalizers
         .filter(|name| *name != FOREGROUND)
         .map(String::as_str)
         .collect();
     if others.is_empty() {
-        "is being deleted".to_owned()
-    } else {
-        format!(
-            "is being deleted and waits for its finalizers: {}",
-            others.join(", ")
-        )
+        return "is being deleted".into();
     }
+    Cause::Finalizer.with(format!(
+        "is being deleted and waits for its finalizers: {}",
+        others.join(", ")
+    ))
 }

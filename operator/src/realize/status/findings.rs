@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use hanse_core::{
+    cause::Wait,
     health::bounded,
     rights,
     slice::{PlacementPhase, PlacementReport},
@@ -45,7 +46,7 @@ pub(crate) struct Findings {
     /// The message about each object that another controller changes repeatedly, and the wait until it is reverted.
     pub(crate) contested: Vec<(String, Duration)>,
     /// The cause of the next step's wait.
-    pub(crate) waiting: Option<String>,
+    pub(crate) waiting: Option<Wait>,
     /// The kinds of which an object has to change before a refused call can succeed.
     pub(crate) waits_for: BTreeSet<Watch>,
 }
@@ -64,12 +65,12 @@ impl Findings {
         if let CallError::Terminating { .. } = error {
             self.waits_for.insert(waits::namespaces());
             let what = "the namespace is terminating and will be recreated";
-            self.waiting = Some(what.to_owned());
+            self.waiting = Some(what.into());
             return;
         }
         if let CallError::Throttled = error {
             self.transient = true;
-            self.waiting = Some(error.to_string());
+            self.waiting = Some(error.to_string().into());
             return;
         }
         let is_webhook = matches!(error, CallError::Webhook { .. });
@@ -85,6 +86,7 @@ impl Findings {
         if let Some(message) = self.words().filter(|_| !has_failed) {
             report.phase = self.phase();
             report.message = bounded(&message);
+            report.causes = self.waiting.iter().map(|wait| wait.cause).collect();
             return;
         }
         if report.message.is_empty() {
@@ -96,7 +98,7 @@ impl Findings {
     /// The refusals or the cause of the wait, in one line; `None` if everything is done.
     fn words(&self) -> Option<String> {
         if !self.has_refusals() {
-            return self.waiting.as_ref().map(|what| format!("waiting: {what}"));
+            return Some(format!("waiting: {}", self.waiting.as_ref()?.message));
         }
         let mut refusals = Vec::from_iter(rights::missing(&self.forbidden));
         refusals.extend_from_slice(&self.refused);

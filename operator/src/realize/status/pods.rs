@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use hanse_core::{
+    cause::Wait,
     health::{Health, is_starting_job, labels_of_pods, waive_progress_deadline},
     id::WorkloadKey,
 };
@@ -19,7 +20,7 @@ const OBJECTS: usize = 3;
 #[derive(Default)]
 pub(super) struct PodCheck {
     /// Why a pod does not start.
-    pub(super) trouble: Option<String>,
+    pub(super) trouble: Option<Wait>,
     pub(super) condition: Pods,
     /// Whether another round is needed although no watched object changes.
     pub(super) is_due_again: bool,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hanse_core::{
+    cause::{Cause, Wait},
     data::CopyReport,
     grant::{Notice, Stay},
     health::bounded,
@@ -21,7 +22,7 @@ pub(super) enum Outcome<'a> {
     Applied {
         findings: &'a Findings,
         /// Why a pod does not start.
-        pod_trouble: Option<String>,
+        pod_trouble: Option<Wait>,
         warnings: Vec<String>,
     },
     Refused {
@@ -31,8 +32,7 @@ pub(super) enum Outcome<'a> {
     Failed(&'a str),
     /// This member's lease is over.
     Stopped,
-    /// The text names the cause of the removal's wait.
-    Removing(&'a str),
+    Removing(Wait),
 }
 
 /// The facts beside the objects that decide whether the application can work.
@@ -92,6 +92,10 @@ pub(super) fn build(
         }
         add_endpoints(&mut report, key, host_names);
     }
+    if report.phase != PlacementPhase::Ready && report.causes.is_empty() {
+        // The leader would search the message of a report without causes.
+        report.causes.insert(Cause::Other);
+    }
     report.copy = surroundings.copy;
     report.rollout = surroundings.rollout;
     report
@@ -117,6 +121,7 @@ pub(super) fn of_removal(epoch: Epoch) -> PlacementReport {
         endpoints: None,
         is_failing: false,
         uncaptured: None,
+        causes: [].into(),
         copy: None,
         rollout: None,
         rolls_out: false,
@@ -135,7 +140,8 @@ fn add_outcome(report: &mut PlacementReport, outcome: Outcome<'_>) {
         } => {
             findings.explain(report);
             if let Some(trouble) = pod_trouble {
-                report.message = bounded(&format!("{}; {trouble}", report.message));
+                report.message = bounded(&format!("{}; {}", report.message, trouble.message));
+                report.causes.insert(trouble.cause);
             }
             for warning in warnings.iter().chain(&findings.lingering) {
                 report.message =
@@ -161,7 +167,10 @@ fn add_outcome(report: &mut PlacementReport, outcome: Outcome<'_>) {
             report.phase = PlacementPhase::Stopped;
             "stopped: this member's lease ended".clone_into(&mut report.message);
         }
-        Outcome::Removing(pending) => report.message = bounded(pending),
+        Outcome::Removing(pending) => {
+            report.message = bounded(&pending.message);
+            report.causes = [pending.cause].into();
+        }
     }
 }
 

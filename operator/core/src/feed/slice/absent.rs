@@ -91,6 +91,7 @@ mod tests {
                 endpoints: None,
                 is_failing: false,
                 uncaptured: None,
+                causes: [].into(),
                 copy: None,
                 rollout: None,
                 rolls_out: false,

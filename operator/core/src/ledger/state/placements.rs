@@ -4,12 +4,12 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::{Keep, Placement, Rejection, Removal, State, history::Author};
 use crate::{
+    cause::{Cause, older},
     command::PlacementChange,
     id::{Epoch, Generation, MemberName, WorkloadKey},
     level::Level,
     mutation::{Mutation, is_on},
     reason::Reason,
-    report::QUEUED,
     workload::Mode,
 };
 
@@ -253,7 +253,7 @@ impl State {
         } else if is_placed && workload.spec.is_job() {
             workload
                 .avoided
-                .retain(|_, message| !message.contains(QUEUED));
+                .retain(|_, message| !older::report_names(message, Cause::Queued));
         }
     }
 

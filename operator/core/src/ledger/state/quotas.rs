@@ -7,15 +7,13 @@ use serde::{Deserialize, Serialize};
 use super::{Rejection, State, Workload};
 use crate::{
     capacity::{Resources, amount},
+    cause::older::QUOTA_EXCEEDED,
     command::Scheduling,
     grant::MAX_QUOTA,
     id::{MemberName, Namespace, ObjectName, WorkloadKey},
     usage::{Amounts, Team, is_unbounded},
     workload::Mode,
 };
-
-/// The start of the reason for which an edit is rejected until the quota has room.
-pub const QUOTA_EXCEEDED: &str = "the FederatedQuota of its namespace is exceeded";
 
 /// The most quotas of all members together, about 10 MB at the most. One member takes at most three quarters of the free room.
 const MAX_QUOTAS: usize = 4_000;

@@ -7,11 +7,12 @@ use super::{
     fields::{condition, holds, items, number, text},
 };
 use crate::{
-    report::{QUEUED, STARTS_PODS},
+    cause::{Cause, older::QUEUED},
     workload::{GroupKind, Readiness, is_under_kueue},
 };
 
 const NOT_STARTED: &str = "has not started";
+const STARTS_PODS: &str = "is starting its pods";
 
 /// Whether a job of any kind has succeeded.
 pub(super) fn has_succeeded(job: &Value) -> bool {
@@ -50,7 +51,7 @@ pub(super) fn assess(job: &Value) -> Health {
     if has_succeeded(job) {
         return Health::Ready;
     }
-    if is_under_kueue(job) && job["spec"]["suspend"] == true {
+    if is_queued(job) {
         return Health::progressing(QUEUED);
     }
     let is_suspended = holds(job, "Suspended") || deployment_status(job) == "Suspended";
@@ -64,6 +65,21 @@ pub(super) fn assess(job: &Value) -> Health {
             Health::ready_if(deployment_status(job) == "Running", || STARTS_PODS.into())
         }
         _ => pods(job),
+    }
+}
+
+fn is_queued(job: &Value) -> bool {
+    is_under_kueue(job) && job["spec"]["suspend"] == true
+}
+
+/// The cause of the wait of a job that is progressing.
+pub(super) fn cause(job: &Value) -> Cause {
+    if is_queued(job) {
+        Cause::Queued
+    } else if GroupKind::of(job).is_job() && job.pointer("/status/startTime").is_none() {
+        Cause::Other
+    } else {
+        Cause::StartingPods
     }
 }
 

@@ -7,10 +7,7 @@ use super::{
     fields::{condition, holds, items, number, text, with_current_conditions},
     jobs,
 };
-use crate::{
-    report::NO_NODE,
-    workload::{GroupKind, Readiness, Runs},
-};
+use crate::workload::{GroupKind, Readiness, Runs};
 
 pub(super) const OUTDATED: &str = "its controller has not seen the newest change";
 pub(super) const UNBOUND: &str = "is not bound to a volume";
@@ -250,7 +247,7 @@ fn failed_words(pod: &Value) -> String {
 /// Why a pod finds no node.
 pub(super) fn unscheduled_words(pod: &Value) -> Option<String> {
     match condition(pod, "PodScheduled") {
-        Some(("False", "Unschedulable", message)) => Some(format!("{NO_NODE}{message}")),
+        Some(("False", "Unschedulable", message)) => Some(format!("has no node: {message}")),
         Some(("False", "SchedulingGated", _)) => Some("waits at a scheduling gate".to_owned()),
         _ => None,
     }

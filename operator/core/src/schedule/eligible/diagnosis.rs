@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::survival::Gap;
 use crate::{
+    cause::{Cause, older},
     domain::FailureDomain,
     id::{Generation, MemberName, WorkloadKey},
 };
@@ -107,6 +108,9 @@ pub struct Diagnosis {
     pub own: Option<Findings>,
     /// Why it is not (wholly) placed; `None` when it is.
     pub unplaced: Option<String>,
+    /// The cause that `unplaced` names. A leader below level 5 sends none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Cause>,
     /// The message about a Service without an endpoint in one of the hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_endpoint: Option<String>,
@@ -121,23 +125,23 @@ pub struct Diagnosis {
     pub generation: Generation,
 }
 
-/// The start of the message about a job that waits for room.
-pub(crate) const QUEUED_AT: &str = "queued at position";
-
 impl Diagnosis {
+    fn has_cause(&self, cause: Cause) -> bool {
+        self.cause
+            .or_else(|| self.unplaced.as_deref().map(older::cause_in))
+            == Some(cause)
+    }
+
     /// Whether it is a job that waits for room.
     #[must_use]
     pub fn is_queued(&self) -> bool {
-        let why = self.unplaced.as_deref();
-        why.is_some_and(|why| why.starts_with(QUEUED_AT))
+        self.has_cause(Cause::Queued)
     }
 
-    /// Whether a `Single` only waits for its former host to stop or to hand its data over. Such a wait ends by itself. Leaders of every
-    /// release use these words for it.
+    /// Whether a `Single` only waits for its former host to stop or to hand its data over.
     #[must_use]
     pub fn is_between_hosts(&self) -> bool {
-        let why = self.unplaced.as_deref();
-        why.is_some_and(|why| why.starts_with("waiting ") || why.contains(" hands its data over"))
+        self.has_cause(Cause::BetweenHosts)
     }
 }
 

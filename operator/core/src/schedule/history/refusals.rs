@@ -16,8 +16,9 @@ use super::{
     observations::{AVOIDED_FOR, LeaveCause, Observations},
 };
 use crate::{
+    cause::{Cause, older},
     id::{Generation, MemberName, WorkloadKey},
-    report::{PlacementReport, QUEUED},
+    report::PlacementReport,
     state::Workload,
 };
 
@@ -94,7 +95,7 @@ fn has_left_queue(input: &ObserverInput<'_>, key: &WorkloadKey, member: &MemberN
     input.state.workloads.get(key).is_some_and(|workload| {
         let mut hosts = input.state.placements.of(key);
         let message = workload.avoided.get(member);
-        message.is_some_and(|message| message.contains(QUEUED))
+        message.is_some_and(|message| older::report_names(message, Cause::Queued))
             && hosts.any(|(host, _)| input.is_ready(key, workload, host))
     })
 }

@@ -5,10 +5,11 @@ mod quorum;
 use std::{cmp::Reverse, time::Duration};
 
 use super::{
-    desired::{Desired, DesiredShares, Selection},
+    desired::{Desired, DesiredShares, Selection, unchanged},
     modes, reasons, standby, tenure,
 };
 use crate::{
+    cause::Cause,
     command::PlacementChange,
     data::{Choice, CopyReport, KeptFor, Lineage, Role, lost_writes},
     grant::consent,
@@ -69,7 +70,7 @@ fn job_lacks_room(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
 }
 
 fn waits_for_room() -> Selection {
-    (DesiredShares::new(), Some(reasons::NO_ROOM.to_owned()))
+    unchanged(Cause::NoRoom.with(reasons::NO_ROOM))
 }
 
 /// A return begins only with a follower that keeps up, so that a failed drill leaves `Placed` true. A drill never shortens the wait for a
@@ -103,7 +104,7 @@ fn start(context: &WorkloadContext<'_>, member: &MemberName, reason: Reason) -> 
     let other = context.view.state.may_run_elsewhere(context.key, member);
     if let Some(other) = other.filter(|_| !context.placed.contains_key(member)) {
         let waits = format!("waiting to be certain that its former primary in {other} has stopped");
-        return (DesiredShares::new(), Some(waits));
+        return unchanged(Cause::BetweenHosts.with(waits));
     }
     let wanted = Desired::run(context.counts.clone(), reason);
     ([(member.clone(), wanted)].into(), None)
@@ -125,14 +126,17 @@ fn demote(context: &WorkloadContext<'_>, lineage: &Lineage) -> Selection {
     if accepts == Some(true) && (has_taker || may_wait) {
         let wanted = Desired::stop(reason_to_leave(context, source));
         let waits = format!("{source} hands its data over");
-        return ([(source.clone(), wanted)].into(), Some(waits));
+        return (
+            [(source.clone(), wanted)].into(),
+            Some(Cause::BetweenHosts.with(waits)),
+        );
     }
     if accepts != Some(false) && lacks_only_room {
         return waits_for_room();
     }
     if accepts != Some(false) {
         let waits = format!("its data stays in {source} until a follower has a current copy");
-        return (DesiredShares::new(), Some(waits));
+        return unchanged(waits);
     }
     let after_ms = successors.first().and_then(|(_, copy)| copy.as_of_ms);
     let waits = format!(
@@ -148,7 +152,10 @@ fn demote(context: &WorkloadContext<'_>, lineage: &Lineage) -> Selection {
             Desired::stop(Reason::DataLost { member, after_ms }),
         )
     });
-    (removal.into_iter().collect(), Some(waits))
+    (
+        removal.into_iter().collect(),
+        Some(Cause::LossNotAccepted.with(waits)),
+    )
 }
 
 /// Starts the first follower that has all writes. Returns to the source if no follower keeps up.
@@ -173,7 +180,7 @@ fn hand_over(context: &WorkloadContext<'_>, source: &MemberName) -> Selection {
         None => "it has stopped taking writes",
     };
     let waits = format!("{source} hands its data over: waiting until {step}");
-    (DesiredShares::new(), Some(waits))
+    unchanged(Cause::BetweenHosts.with(waits))
 }
 
 /// Whether a follower has every write of a source that has stopped: its log has reached the source's last position, or it has made a copy
@@ -211,7 +218,7 @@ fn reason_to_leave(context: &WorkloadContext<'_>, source: &MemberName) -> Reason
 /// Starts the very copy that the owner has chosen, and whose loss the owner has accepted. A running source stops first.
 fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) -> Selection {
     let Some(chosen) = choice.member.as_ref().or_else(|| successor(context)) else {
-        return (DesiredShares::new(), Some(reasons::no_host(context)));
+        return unchanged(reasons::no_host(context));
     };
     let copy = report_of(context, chosen).unwrap_or_default();
     let as_of_ms = match choice.older {
@@ -237,7 +244,7 @@ fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) 
             "{chosen} is to replace {source}, but {obstacle}: let it take over, or promote another copy from `kubectl hanse copies {}`",
             context.key.argument()
         );
-        return (DesiredShares::new(), Some(waits));
+        return unchanged(waits);
     }
     if stays
         && context
@@ -248,7 +255,7 @@ fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) 
             .is_some()
     {
         let waits = format!("waiting until its pods in {source} have stopped for the rewind");
-        return (DesiredShares::new(), Some(waits));
+        return unchanged(Cause::BetweenHosts.with(waits));
     }
     let loss = Reason::DataLost {
         member: source.clone(),
@@ -272,7 +279,7 @@ fn replace(context: &WorkloadContext<'_>, source: &MemberName, choice: &Choice) 
 /// Replaces a lost source by the newest copy, if that is within `maxLoss` or the user accepts the loss.
 fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules) -> Selection {
     if let Some(waits) = living_source(context, lineage) {
-        return (DesiredShares::new(), Some(waits));
+        return unchanged(waits);
     }
     let (source, successors) = (&lineage.source, successors(context));
     let newest = successors.first();
@@ -289,7 +296,7 @@ fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules
         let waits = format!(
             "{source} {absence}, and {name} has a copy but is cordoned, tainted, silent or full: let it take over"
         );
-        return (DesiredShares::new(), Some(waits));
+        return unchanged(waits);
     }
     let after_ms = newest.and_then(|(_, copy)| copy.as_of_ms);
     let lost_ms = context.view.state.source_lost_ms(lineage);
@@ -311,10 +318,10 @@ fn fail_over(context: &WorkloadContext<'_>, lineage: &Lineage, rules: &DataRules
         });
         let waits =
             format!("{source} {absence}, and {copy}{newer}: wait for {source}, or {accept}");
-        return (DesiredShares::new(), Some(waits));
+        return unchanged(Cause::LossNotAccepted.with(waits));
     }
     let Some(successor) = successor(context) else {
-        return (DesiredShares::new(), Some(reasons::no_host(context)));
+        return unchanged(reasons::no_host(context));
     };
     let member = source.clone();
     let (mut desired, waits) = start(context, successor, Reason::DataLost { member, after_ms });

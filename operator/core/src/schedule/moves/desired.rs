@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    command::PlacementChange, id::MemberName, reason::Reason, schedule::context::WorkloadContext,
-    state::Surge, workload::Share,
+    cause::Wait, command::PlacementChange, id::MemberName, reason::Reason,
+    schedule::context::WorkloadContext, state::Surge, workload::Share,
 };
 
 /// The desired state of one workload on one member.
@@ -21,7 +21,12 @@ pub(crate) struct Desired {
 pub(crate) type DesiredShares = BTreeMap<MemberName, Desired>;
 
 /// The desired shares, and why the workload is not fully placed, if it is not.
-pub(crate) type Selection = (DesiredShares, Option<String>);
+pub(crate) type Selection = (DesiredShares, Option<Wait>);
+
+/// The selection that changes no placement.
+pub(crate) fn unchanged(wait: impl Into<Wait>) -> Selection {
+    (DesiredShares::new(), Some(wait.into()))
+}
 
 impl Desired {
     pub(crate) fn run(share: Share, reason: Reason) -> Self {

@@ -4,7 +4,7 @@ use super::{
     desired::{Desired, Selection},
     reasons,
 };
-use crate::{schedule::context::WorkloadContext, workload::Mode};
+use crate::{cause::Cause, schedule::context::WorkloadContext, workload::Mode};
 
 /// Removes the job from a lost host although no other member has room, and starts it in no member that is still removing it.
 pub(crate) fn restart_cleanly(context: &WorkloadContext<'_>, selection: Selection) -> Selection {
@@ -24,9 +24,8 @@ pub(crate) fn restart_cleanly(context: &WorkloadContext<'_>, selection: Selectio
             .is_some_and(|wanted| wanted.share.is_some());
         if starts && !removal.idle && !context.placed.contains_key(name) {
             desired.remove(name);
-            unplaced = Some(format!(
-                "waiting until {name} has removed the interrupted run"
-            ));
+            let waits = format!("waiting until {name} has removed the interrupted run");
+            unplaced = Some(Cause::BetweenHosts.with(waits));
         }
     }
     (desired, unplaced)

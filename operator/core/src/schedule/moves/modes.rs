@@ -1,11 +1,12 @@
 //! The desired shares for each `placement.mode`. If no member can take the workload, its placements stay unchanged.
 
 use super::{
-    desired::{Desired, DesiredShares, Selection},
+    desired::{Desired, DesiredShares, Selection, unchanged},
     failback, reasons,
     surge::{self, SurgeBudget},
 };
 use crate::{
+    cause::{Cause, Wait},
     id::MemberName,
     reason::Reason,
     schedule::{
@@ -18,7 +19,7 @@ use crate::{
 pub(crate) fn divided(context: &WorkloadContext<'_>, budget: &mut SurgeBudget) -> Selection {
     let hosts = &context.shortlist;
     if hosts.is_empty() {
-        return (DesiredShares::new(), Some(reasons::no_host(context)));
+        return unchanged(reasons::no_host(context));
     }
     let held = surge::basis(context);
     let domains = spread::domains(context, hosts);
@@ -40,7 +41,7 @@ pub(crate) fn divided(context: &WorkloadContext<'_>, budget: &mut SurgeBudget) -
     let unplaced = missing::message(context, &missing, &shares, is_for_spread)
         .or_else(|| spread::violation(context, &shares))
         .or_else(|| weight::violation(context, &shares));
-    (desired, unplaced)
+    (desired, unplaced.map(Wait::from))
 }
 
 /// Runs `shares`, and removes all other placements unless they are on `keepers`.
@@ -117,14 +118,15 @@ pub(crate) fn duplicated(context: &WorkloadContext<'_>) -> Selection {
         return (desired, Some(reasons::no_host(context)));
     }
     let shares = hosts.into_iter().map(|it| (it, context.counts.clone()));
-    (desired, spread::violation(context, &shares.collect()))
+    let violation = spread::violation(context, &shares.collect());
+    (desired, violation.map(Wait::from))
 }
 
 /// `Single`: one copy, which stays while its host is eligible. A move takes two plans: the second waits until the old copy has stopped.
 pub(crate) fn single(context: &WorkloadContext<'_>) -> Selection {
     let (state, key) = (context.view.state, context.key);
     let Some(best) = context.shortlist.first() else {
-        return (DesiredShares::new(), Some(reasons::no_host(context)));
+        return unchanged(reasons::no_host(context));
     };
     // Any allowed member can give itself an idle removal.
     let former_hosts = || {
@@ -162,7 +164,7 @@ pub(crate) fn single(context: &WorkloadContext<'_>) -> Selection {
                  been over for long enough"
             )
         };
-        return (desired, Some(waits));
+        return (desired, Some(Cause::BetweenHosts.with(waits)));
     }
     let reason = match former_hosts().next() {
         Some(host) => reasons::for_leaving(context, host),

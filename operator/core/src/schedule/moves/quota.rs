@@ -1,7 +1,7 @@
 //! Takes the starts that a team's quota does not allow out of a selection. The ledger would skip their rows.
 
 use super::desired::Selection;
-use crate::schedule::context::WorkloadContext;
+use crate::{cause::Cause, schedule::context::WorkloadContext};
 
 /// Keeps a job without quota waiting, and a `Duplicated` workload from further hosts.
 pub(crate) fn within_quota(context: &WorkloadContext<'_>, selection: Selection) -> Selection {
@@ -13,7 +13,7 @@ pub(crate) fn within_quota(context: &WorkloadContext<'_>, selection: Selection) 
         }
         match context.view.state.quota_objection(context.key, starts + 1) {
             Some(objection) => {
-                unplaced = Some(objection);
+                unplaced = Some(Cause::OverQuota.with(objection));
                 false
             }
             None => {

@@ -1,6 +1,7 @@
 //! The reason that each row of a plan records.
 
 use crate::{
+    cause::{Cause, Wait},
     id::MemberName,
     reason::Reason,
     schedule::{context::WorkloadContext, eligible::filter::DRAINED},
@@ -96,7 +97,7 @@ fn without_edit(context: &WorkloadContext<'_>) -> Option<Reason> {
 }
 
 /// The status message of a workload that no member can take.
-pub(crate) fn no_host(context: &WorkloadContext<'_>) -> String {
+pub(crate) fn no_host(context: &WorkloadContext<'_>) -> Wait {
     let (view, verdicts) = (&context.view, &context.verdicts);
     let unresponsive = context.candidates.iter().find(|name| {
         view.is_unresponsive(name) && context.is_unused(name) && context.has_room(name)
@@ -107,14 +108,14 @@ pub(crate) fn no_host(context: &WorkloadContext<'_>) -> String {
         } else {
             "it is silent"
         };
-        return format!("{name} has room for it, but {cause}");
+        return format!("{name} has room for it, but {cause}").into();
     }
     if verdicts.passed() > verdicts.refusing.len() {
-        return NO_ROOM.to_owned();
+        return Cause::NoRoom.with(NO_ROOM);
     }
     match view.state.members.len() + verdicts.refusing.len() - verdicts.passed() {
-        0 => "the federation has no members".to_owned(),
-        1 => "the only member may not host it".to_owned(),
-        members => format!("none of the {members} members may host it"),
+        0 => "the federation has no members".into(),
+        1 => "the only member may not host it".into(),
+        members => format!("none of the {members} members may host it").into(),
     }
 }

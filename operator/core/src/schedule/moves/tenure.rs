@@ -2,6 +2,7 @@
 
 use super::desired::Selection;
 use crate::{
+    cause::Wait,
     schedule::context::WorkloadContext,
     tenure::{Patience, Tenure},
 };
@@ -20,15 +21,15 @@ pub(crate) fn keep_lost_host(context: &WorkloadContext<'_>, selection: Selection
         desired.retain(|member, wanted| member != host || wanted.share.is_some());
     }
     if let Some(cause) = cause_for_a_person(context, tenure) {
-        waits = Some(format!(
+        waits = Some(Wait::from(format!(
             "{host} is lost and may still run it, because {cause}: {}",
             how_to_fail_over(context)
-        ));
+        )));
     } else if state.is_patient(key, host) && state.is_host_given_up(key) {
-        waits = Some(format!(
+        waits = Some(Wait::from(format!(
             "{host} is lost and may still run it, until `failover.after` has passed: {}",
             how_to_fail_over(context)
-        ));
+        )));
     }
     (desired, waits)
 }

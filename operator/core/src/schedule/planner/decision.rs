@@ -4,27 +4,25 @@ use std::collections::BTreeSet;
 
 use super::{Planner, queue::Ticket, set_membership};
 use crate::{
+    cause::Cause,
     command::PlacementChange,
     id::{MemberName, WorkloadKey},
     schedule::{
         context::{WorkloadContext, findings, view::PlanView},
-        eligible::diagnosis::{Diagnosis, QUEUED_AT},
+        eligible::diagnosis::Diagnosis,
         history::observations::WorkloadObservations,
         moves::{
             data,
             desired::{self, DesiredShares},
             jobs, modes,
             preemption::Offers,
-            quota,
-            reasons::NO_ROOM,
-            standby,
+            quota, standby,
             surge::SurgeBudget,
             tenure,
         },
         share::ranking,
         soft_state::SoftState,
     },
-    state::QUOTA_EXCEEDED,
     workload::{Demands, Mode, Share},
 };
 
@@ -48,9 +46,11 @@ struct Decision {
     budget: SurgeBudget,
 }
 
-fn queued(ticket: &Ticket, why: &str) -> String {
+fn note_position(diagnosis: &mut Diagnosis, ticket: &Ticket) {
     let position = ticket.ahead + 1;
-    format!("{QUEUED_AT} {position} among its owner's jobs: {why}")
+    let why = diagnosis.unplaced.get_or_insert_default();
+    *why = format!("queued at position {position} among its owner's jobs: {why}");
+    diagnosis.cause = Some(Cause::Queued);
 }
 
 impl Planner {
@@ -72,14 +72,13 @@ impl Planner {
         {
             decision = better;
         } else if let Some(ticket) = ticket
-            && decision.diagnosis.unplaced.as_deref() == Some(NO_ROOM)
+            && decision.diagnosis.cause == Some(Cause::NoRoom)
         {
             decision = self.enqueue(key, soft, decision, ticket);
         } else if let Some(ticket) = ticket
-            && let Some(why) = &mut decision.diagnosis.unplaced
-            && why.starts_with(QUOTA_EXCEEDED)
+            && decision.diagnosis.cause == Some(Cause::OverQuota)
         {
-            *why = queued(ticket, why);
+            note_position(&mut decision.diagnosis, ticket);
         }
         *budget = decision.budget;
         self.record(key, &decision);
@@ -104,7 +103,7 @@ impl Planner {
                 return queued;
             }
         }
-        plain.diagnosis.unplaced = Some(queued(ticket, NO_ROOM));
+        note_position(&mut plain.diagnosis, ticket);
         plain
     }
 
@@ -171,7 +170,8 @@ impl Planner {
                 findings: number,
                 own,
                 missing_endpoint,
-                unplaced,
+                cause: unplaced.as_ref().map(|wait| wait.cause),
+                unplaced: unplaced.map(|wait| wait.message),
                 wanted: soft.observations.wanted(key),
                 complete: workload.is_complete_job(),
                 generation: workload.generation,

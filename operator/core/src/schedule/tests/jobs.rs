@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::{
+    cause::older::QUEUED,
     command::Failure,
     data::CopyReport,
     gateway::Gateway,
-    report::{NO_NODE, QUEUED, STARTS_PODS},
     workload::{DataRules, Share},
 };
 
@@ -246,7 +246,7 @@ fn four_jobs_of_an_owner_wait_in_the_queue_of_a_member_with_such_nodes() {
 
 #[test]
 fn a_job_leaves_a_queue_or_a_host_without_nodes_only_for_free_room() {
-    for (message, patience) in [(QUEUED, 60), (NO_NODE, 600)] {
+    for (message, patience) in [(QUEUED, 60), ("has no node: ", 600)] {
         let mut federation = Federation::with_gpus(&[("acme-1", 1), ("beta-1", 0)]);
         federation.submit(TUNE, &job(1));
         assert_eq!(federation.starts(), "tune in acme-1");
@@ -266,7 +266,7 @@ fn a_job_whose_pods_only_start_slowly_stays() {
     let mut federation = Federation::with_gpus(&[("acme-1", 1), ("beta-1", 1)]);
     federation.submit(TUNE, &job(1));
     assert_eq!(federation.starts(), "tune in acme-1");
-    federation.report_unready("acme-1", STARTS_PODS);
+    federation.report_unready("acme-1", "is starting its pods");
     assert_eq!(federation.at(0) + &federation.at(3_600), "");
 }
 

@@ -44,6 +44,7 @@ impl Hosts {
                 endpoints: None,
                 is_failing: false,
                 uncaptured: None,
+                causes: [].into(),
                 copy: None,
                 rollout: None,
                 rolls_out: false,

@@ -422,5 +422,8 @@ fn a_placement_on_a_revoked_and_fenced_host_is_taken_away_without_its_word() {
 /// A rule of the ledger searches the reasons in old entries for this phrase. With other words, a replayed log would give another state.
 #[test]
 fn the_phrase_for_a_queued_job_is_the_released_phrase() {
-    assert_eq!(crate::report::QUEUED, "waits for its admission by Kueue");
+    assert_eq!(
+        crate::cause::older::QUEUED,
+        "waits for its admission by Kueue"
+    );
 }

@@ -2,13 +2,14 @@
 
 use super::{can_take_over, followers, how_to_accept, start, successors};
 use crate::{
+    cause::{Cause, Wait},
     command::PlacementChange,
     data::Quorum,
     id::MemberName,
     schedule::{
         context::WorkloadContext,
         moves::{
-            desired::{Desired, DesiredShares, Selection},
+            desired::{Desired, Selection, unchanged},
             reasons, standby,
         },
     },
@@ -21,10 +22,7 @@ pub(super) fn fail_over(
 ) -> Selection {
     let complete = complete_followers(context, quorum);
     if complete.is_empty() {
-        return (
-            DesiredShares::new(),
-            Some(obstacle(context, source, quorum)),
-        );
+        return unchanged(obstacle(context, source, quorum));
     }
     let reason = reasons::for_leaving(context, source);
     let (mut desired, waits) = match complete.iter().find(|name| can_take_over(context, name)) {
@@ -33,7 +31,7 @@ pub(super) fn fail_over(
             let waits = format!(
                 "{source} is lost, and the follower with all its writes cannot host: it hands its data over"
             );
-            (DesiredShares::new(), Some(waits))
+            unchanged(Cause::BetweenHosts.with(waits))
         }
     };
     if context.placed.contains_key(source) {
@@ -63,7 +61,7 @@ fn complete_followers<'a>(
 }
 
 /// The reason why no follower starts, with the remedy.
-fn obstacle(context: &WorkloadContext<'_>, source: &MemberName, quorum: &Quorum) -> String {
+fn obstacle(context: &WorkloadContext<'_>, source: &MemberName, quorum: &Quorum) -> Wait {
     let follows = |name: &MemberName| {
         context.view.holds_lease(name) && followers(context).any(|follower| follower == name)
     };
@@ -81,17 +79,19 @@ fn obstacle(context: &WorkloadContext<'_>, source: &MemberName, quorum: &Quorum)
              if a database is down for good, promote a copy from `kubectl hanse copies {}`",
             list(&awaited),
             context.key.argument()
-        );
+        )
+        .into();
     }
     let after_ms = successors(context)
         .first()
         .and_then(|(_, copy)| copy.as_of_ms);
     let accept = how_to_accept(context, after_ms);
-    if !quorum.is_sealed {
-        return format!("{source} has its data and cannot host it: wait for {source}, or {accept}");
-    }
-    format!(
-        "{source} is lost, and acknowledged writes may be only in {}: wait, or {accept}",
-        list(&absent)
-    )
+    Cause::LossNotAccepted.with(if quorum.is_sealed {
+        let absent = list(&absent);
+        format!(
+            "{source} is lost, and acknowledged writes may be only in {absent}: wait, or {accept}"
+        )
+    } else {
+        format!("{source} has its data and cannot host it: wait for {source}, or {accept}")
+    })
 }
