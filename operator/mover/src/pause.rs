@@ -12,10 +12,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
 
-use crate::{handshake::random, problem};
+use crate::{
+    handshake::random,
+    problem::{Failure, NoMoment},
+};
 
 const REQUEST: &str = "pause.request";
 const RUNNING: &str = "pause.running";
@@ -28,9 +31,6 @@ const REST_FACTOR: u32 = 4;
 
 /// The same after two failed pauses in a row, which stop the application for nothing.
 const REST_FACTOR_WHILE_FAILING: u32 = 60;
-
-/// The start of the message about a failed pause. The last copy of a handover needs no pause, so such a follower can still take over.
-pub(crate) const FAILED: &str = "the pause failed";
 
 /// The time between two looks of a fence at the request.
 const FENCE_LOOKS_EVERY: Duration = Duration::from_millis(20);
@@ -142,7 +142,7 @@ pub(crate) struct Pauses {
 struct Rest {
     until: Instant,
     /// The reason why that pause gave no copy.
-    failure: Option<String>,
+    failure: Option<Failure>,
 }
 
 impl Pauses {
@@ -156,7 +156,7 @@ impl Pauses {
         if let Some(rest) = &*last {
             let left = rest.until.saturating_duration_since(Instant::now());
             match &rest.failure {
-                Some(failure) if !left.is_zero() => bail!("{failure}"),
+                Some(failure) if !left.is_zero() => return Err(failure.clone().into_error()),
                 Some(_) | None => thread::sleep(left),
             }
         }
@@ -167,7 +167,7 @@ impl Pauses {
             let result = work(&pause)?;
             pause.check().map(|()| result)
         });
-        let outcome = outcome.context(FAILED);
+        let outcome = outcome.context(NoMoment::Pause);
         let has_failed_twice =
             outcome.is_err() && last.as_ref().is_some_and(|rest| rest.failure.is_some());
         let factor = if has_failed_twice {
@@ -177,7 +177,7 @@ impl Pauses {
         };
         *last = Some(Rest {
             until: Instant::now() + pause.began.elapsed().min(MAX_PAUSE) * factor,
-            failure: outcome.as_ref().err().map(problem::message),
+            failure: outcome.as_ref().err().map(Failure::of),
         });
         outcome
     }

@@ -130,10 +130,7 @@ fn serve(stream: TcpStream, served: &Served, followers: &Slots) -> Result<()> {
     };
     let sent = match &outcome {
         Ok((complete, gaps)) => link.send(complete, &[serde_json::to_vec(gaps)?.into()]),
-        Err(error) => {
-            let reason = problem::message(error);
-            link.send(&Call::Failed { reason }, &[])
-        }
+        Err(error) => link.send(&Call::Failed(problem::Failure::of(error)), &[]),
     };
     link.linger();
     outcome.and(sent)

@@ -4,6 +4,7 @@ use std::{fmt, io, panic};
 
 use anyhow::{Result, anyhow};
 use rustic_core::RusticError;
+use serde::{Deserialize, Serialize};
 
 /// The length of a problem's message: it ends up in a condition of a Kubernetes object.
 const MAX_MESSAGE_CHARS: usize = 300;
@@ -41,6 +42,52 @@ impl fmt::Display for Cause {
             Self::VolumeFull => "a volume is full; enlarge its claim",
             Self::VolumeFailed => "a volume cannot be written; check its claim and permissions",
         })
+    }
+}
+
+/// The primary could not get the files of one moment. The last copy of a handover needs neither method, so its follower can still take over.
+#[derive(Debug)]
+pub(crate) enum NoMoment {
+    Pause,
+    Snapshot,
+    /// The message that a follower has received about either failure.
+    Reported(String),
+}
+
+impl fmt::Display for NoMoment {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Pause => "the pause failed",
+            Self::Snapshot => "the snapshot failed",
+            Self::Reported(message) => message,
+        })
+    }
+}
+
+/// A failure as a mover sends it.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Failure {
+    reason: String,
+    /// Older movers name this cause only at the start of `reason`.
+    lacks_moment: Option<bool>,
+}
+
+impl Failure {
+    pub(crate) fn of(error: &anyhow::Error) -> Self {
+        Self {
+            reason: message(error),
+            lacks_moment: Some(error.is::<NoMoment>()),
+        }
+    }
+
+    pub(crate) fn into_error(self) -> anyhow::Error {
+        let phrases = ["the pause failed", "the snapshot failed"];
+        let by_message = || phrases.iter().any(|it| self.reason.starts_with(it));
+        if self.lacks_moment.unwrap_or_else(by_message) {
+            anyhow!(NoMoment::Reported(self.reason))
+        } else {
+            anyhow!(self.reason)
+        }
     }
 }
 
@@ -98,4 +145,25 @@ pub(crate) fn message(error: &anyhow::Error) -> String {
         })
         .take(MAX_MESSAGE_CHARS)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_pause_is_known_by_its_field_or_by_the_message_of_an_older_mover() {
+        let lacks_moment = |sent| {
+            let failure: Failure = serde_json::from_str(sent).unwrap();
+            failure
+                .into_error()
+                .context(Cause::PrimaryFailed)
+                .is::<NoMoment>()
+        };
+        assert!(lacks_moment(r#"{"reason": "the pause failed: too long"}"#));
+        assert!(lacks_moment(
+            r#"{"reason": "other words", "lacks_moment": true}"#
+        ));
+        assert!(!lacks_moment(r#"{"reason": "the disk is full"}"#));
+    }
 }

@@ -4,7 +4,7 @@
 use rustic_core::{FileType, Id, repofile::MasterKey};
 use serde::{Deserialize, Serialize};
 
-use crate::identity::Position;
+use crate::{identity::Position, problem::Failure};
 
 /// A message of the primary.
 #[derive(Serialize, Deserialize)]
@@ -36,9 +36,7 @@ pub(crate) enum Call {
         #[serde(default)]
         position: Option<Position>,
     },
-    Failed {
-        reason: String,
-    },
+    Failed(Failure),
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]

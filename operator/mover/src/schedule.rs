@@ -16,7 +16,7 @@ use crate::{
     gaps::Gaps,
     handshake, net,
     overwrite::AwaitsOwner,
-    pause, problem,
+    problem,
     rewind::{self, Rewind},
     snapshot, state,
     status::{Age, Status},
@@ -143,7 +143,7 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
             status.age = as_of.map(Age::since);
         }
         status.older = follower.older();
-        status.is_busy = error.is_some_and(lacks_a_moment)
+        status.is_busy = error.is_some_and(anyhow::Error::is::<problem::NoMoment>)
             || gaps.is_some_and(|gaps| gaps.is_busy) && !follower.lacks_unreadable_file();
         status.has_diverged = match error.and_then(problem::cause) {
             Some(Cause::OtherDataset) => true,
@@ -155,12 +155,6 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
             && (status.awaits_owner || error.is_some_and(anyhow::Error::is::<AwaitsOwner>));
     }
     publish_problem(outcome, status);
-}
-
-/// Whether a pause or a snapshot has failed. The last copy of a handover needs neither.
-fn lacks_a_moment(error: &anyhow::Error) -> bool {
-    let reason = error.root_cause().to_string();
-    reason.starts_with(pause::FAILED) || reason.starts_with(snapshot::FAILED)
 }
 
 fn publish_problem(outcome: &Result<()>, status: &Mutex<Status>) {

@@ -24,14 +24,12 @@ use crate::{
     identity::Position,
     link::Link,
     net,
+    problem::NoMoment,
     protocol::{Call, Reply, Request},
     remote::REPLY_PATIENCE,
     transfer::CALL_PATIENCE,
     volume,
 };
-
-/// The start of the message of each failure before a reader runs.
-pub(crate) const FAILED: &str = "the snapshot failed";
 
 /// The time from the start of a reader's container until it listens.
 const LISTENS_WITHIN: Duration = Duration::from_secs(20);
@@ -100,16 +98,18 @@ impl Snapshots {
         position: Position,
     ) -> Result<Outcome> {
         let synced = SystemTime::now();
-        sync(&paths.volumes).context(FAILED)?;
+        sync(&paths.volumes).context(NoMoment::Snapshot)?;
         let order = Order {
             snapshots: self,
             id: u32::from_ne_bytes(handshake::random()?),
         };
         self.orders.lock().insert(order.id, (Instant::now(), None));
-        let address = self.await_answer(order.id, follower).context(FAILED)?;
+        let address = self
+            .await_answer(order.id, follower)
+            .context(NoMoment::Snapshot)?;
         let reader = connect(address, paths)
             .context("the reader's pod is unreachable; check the NetworkPolicies")
-            .context(FAILED)?;
+            .context(NoMoment::Snapshot)?;
         let task = Task {
             request,
             position,
@@ -155,7 +155,7 @@ fn connect(address: SocketAddr, paths: &Paths) -> Result<Link> {
 
 fn relay(reader: &Link, follower: &Link) -> Result<Outcome> {
     loop {
-        let (call, body) = reader.receive(CALL_PATIENCE).context(FAILED)?;
+        let (call, body) = reader.receive(CALL_PATIENCE).context(NoMoment::Snapshot)?;
         match call {
             Call::List { .. } | Call::Read { .. } | Call::Write { .. } => {
                 follower.send(&call, &[body.into()])?;
@@ -163,7 +163,7 @@ fn relay(reader: &Link, follower: &Link) -> Result<Outcome> {
                 reader.send(&reply, &[body.into()])?;
             }
             Call::Complete { .. } => return Ok(serde_json::from_slice(&body)?),
-            Call::Failed { reason } => return Err(anyhow!(reason).context(FAILED)),
+            Call::Failed(sent) => return Err(sent.into_error().context(NoMoment::Snapshot)),
             Call::Offer { .. } => bail!("the reader's address leads to a primary"),
         }
     }

@@ -42,7 +42,7 @@ pub(crate) fn transfer(
     let link = Link::new(stream, session).context(Cause::Interrupted)?;
     let (dataset, offered) = match link.receive(OFFER_PATIENCE).context(Cause::Interrupted)?.0 {
         Call::Offer { dataset, position } => (dataset, position),
-        Call::Failed { reason } => return Err(anyhow!(reason).context(Cause::PrimaryFailed)),
+        Call::Failed(sent) => return Err(sent.into_error().context(Cause::PrimaryFailed)),
         Call::List { .. } | Call::Read { .. } | Call::Write { .. } | Call::Complete { .. } => {
             return Err(out_of_turn());
         }
@@ -117,7 +117,7 @@ fn serve(link: &Link, files: &Local) -> Result<(Id, Option<Position>, Gaps)> {
                 };
                 return Ok((snapshot, position, gaps));
             }
-            Call::Failed { reason } => return Err(anyhow!(reason).context(Cause::PrimaryFailed)),
+            Call::Failed(sent) => return Err(sent.into_error().context(Cause::PrimaryFailed)),
             Call::Offer { .. } => return Err(out_of_turn()),
         };
         let (reply, body): (Reply, _) = match answer {

@@ -74,10 +74,7 @@ fn answer(stream: TcpStream, paths: &Paths) -> Result<()> {
             };
             link.send(&complete, &[serde_json::to_vec(&outcome)?.into()])
         }
-        Err(error) => {
-            let reason = problem::message(&error);
-            link.send(&Call::Failed { reason }, &[])
-        }
+        Err(error) => link.send(&Call::Failed(problem::Failure::of(&error)), &[]),
     };
     link.linger();
     sent
