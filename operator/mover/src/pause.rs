@@ -24,7 +24,7 @@ const REQUEST: &str = "pause.request";
 const RUNNING: &str = "pause.running";
 
 /// The longest pause. A liveness probe with default settings needs three times as long to restart a container.
-const MAX_PAUSE: Duration = Duration::from_secs(if cfg!(test) { 2 } else { 10 });
+pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// After a pause the application runs this many times as long, so that it is stopped for at most a fifth of the time.
 const REST_FACTOR: u32 = 4;
@@ -49,6 +49,10 @@ pub trait Pausable {
 
 /// The side of a fence. It ends each pause after ten seconds, whatever the mover does.
 pub fn obey_pauses(store: &Path, pod: &impl Pausable) -> ! {
+    obey_pauses_up_to(MAX_PAUSE, store, pod)
+}
+
+pub(crate) fn obey_pauses_up_to(limit: Duration, store: &Path, pod: &impl Pausable) -> ! {
     // An earlier fence of this pod may have died in a pause.
     pod.resume();
     let (request, running) = loop {
@@ -64,7 +68,7 @@ pub fn obey_pauses(store: &Path, pod: &impl Pausable) -> ! {
     loop {
         let asked = requested(&request);
         if asked.is_some() && asked != served {
-            let deadline = Instant::now() + MAX_PAUSE;
+            let deadline = Instant::now() + limit;
             (served, stopped_until) = (asked, Some(deadline));
             if pod.stop(deadline) {
                 _ = running.unlock();
@@ -117,24 +121,25 @@ fn open(store: &Path, name: &str) -> io::Result<File> {
 /// A pause that is under way.
 pub(crate) struct Pause {
     began: Instant,
+    limit: Duration,
 }
 
 impl Pause {
     /// Fails once a fence may have ended the pause.
     pub(crate) fn check(&self) -> Result<()> {
         ensure!(
-            self.began.elapsed() < MAX_PAUSE,
+            self.began.elapsed() < self.limit,
             "it reached its limit of {} s, and the application went on; shorten `data.interval`, or give a large database its own \
              replication",
-            MAX_PAUSE.as_secs()
+            self.limit.as_secs()
         );
         Ok(())
     }
 }
 
 /// The side of the mover. It makes one pause at a time.
-#[derive(Default)]
 pub(crate) struct Pauses {
+    limit: Duration,
     last: Mutex<Option<Rest>>,
 }
 
@@ -146,6 +151,11 @@ struct Rest {
 }
 
 impl Pauses {
+    pub(crate) fn up_to(limit: Duration) -> Self {
+        let last = Mutex::default();
+        Self { limit, last }
+    }
+
     /// Runs `work` while the application is stopped. Fails unless it was stopped all the time.
     pub(crate) fn during<T>(
         &self,
@@ -162,6 +172,7 @@ impl Pauses {
         }
         let pause = Pause {
             began: Instant::now(),
+            limit: self.limit,
         };
         let outcome = stop(store, &pause).and_then(|_locks| {
             let result = work(&pause)?;
@@ -176,7 +187,7 @@ impl Pauses {
             REST_FACTOR
         };
         *last = Some(Rest {
-            until: Instant::now() + pause.began.elapsed().min(MAX_PAUSE) * factor,
+            until: Instant::now() + pause.began.elapsed().min(self.limit) * factor,
             failure: outcome.as_ref().err().map(Failure::of),
         });
         outcome

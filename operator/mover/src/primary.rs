@@ -68,17 +68,18 @@ impl Primary {
     /// Finishes an interrupted restore, takes over the volumes, and serves followers in the background. Fails for volumes that were
     /// replaced by empty, older or other volumes.
     pub fn start(paths: Paths, listen: SocketAddr) -> Result<Self> {
-        Self::start_with(paths, listen, None)
+        Self::start_with(paths, listen, None, pause::MAX_PAUSE)
     }
 
     pub(crate) fn start_with(
         paths: Paths,
         listen: SocketAddr,
         snapshots: Option<Arc<Snapshots>>,
+        max_pause: Duration,
     ) -> Result<Self> {
         let served = Arc::new(Served {
             source: Mutex::new(Source::take_over(&paths)?),
-            pauses: Pauses::default(),
+            pauses: Pauses::up_to(max_pause),
             baselines: Mutex::default(),
             turn: Mutex::default(),
             snapshots,

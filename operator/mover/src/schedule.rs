@@ -16,9 +16,10 @@ use crate::{
     gaps::Gaps,
     handshake, net,
     overwrite::AwaitsOwner,
+    pause::MAX_PAUSE,
     problem,
     rewind::{self, Rewind},
-    snapshot, state,
+    state,
     status::{Age, Status},
 };
 
@@ -62,7 +63,9 @@ pub(crate) fn serve(
                 .map_or(Ok(()), |order| {
                     problem::contain(|| rewind::rewind(paths, order))
                 })
-                .and_then(|()| Primary::start_with(paths.clone(), listen, snapshots.clone()))
+                .and_then(|()| {
+                    Primary::start_with(paths.clone(), listen, snapshots.clone(), MAX_PAUSE)
+                })
                 .map(|started| primary = Some(started)),
         };
         if is_starting && let Ok(state) = state::load(&paths.store) {

@@ -19,6 +19,7 @@ use std::{
     fs,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use anyhow::Result;
@@ -26,6 +27,9 @@ use rustic_core::{FileType, Id};
 use tempfile::TempDir;
 
 use crate::{Cause, Follower, Paths, Primary, backend::Files, problem, store::Store};
+
+/// Shorter than the real limit, because a test waits for it.
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// One cluster with the volume `data`.
 struct Site {
@@ -58,10 +62,15 @@ impl Site {
 
     /// Starts a primary and returns its address.
     fn serve(&self) -> String {
-        Primary::start(self.paths.clone(), ([127, 0, 0, 1], 0).into())
-            .unwrap()
-            .address()
-            .to_string()
+        Primary::start_with(
+            self.paths.clone(),
+            ([127, 0, 0, 1], 0).into(),
+            None,
+            MAX_PAUSE,
+        )
+        .unwrap()
+        .address()
+        .to_string()
     }
 
     /// The error of a primary that does not start.

@@ -13,7 +13,7 @@ use std::{
 use parking_lot::{Condvar, Mutex};
 
 use super::{Site, noise};
-use crate::{Pausable, obey_pauses, problem};
+use crate::{Pausable, pause::obey_pauses_up_to, problem};
 
 #[derive(Default)]
 struct Pod {
@@ -41,7 +41,7 @@ impl Pod {
     fn beside(site: &Site) -> Arc<Self> {
         let pod = Arc::new(Self::default());
         let (store, fenced) = (site.paths.store.clone(), pod.clone());
-        thread::spawn(move || obey_pauses(&store, &*fenced));
+        thread::spawn(move || obey_pauses_up_to(super::MAX_PAUSE, &store, &*fenced));
         let running = site.paths.store.join("pause.running");
         while fs::File::open(&running).unwrap().try_lock().is_ok() {
             thread::yield_now();

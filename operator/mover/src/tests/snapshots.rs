@@ -19,7 +19,12 @@ impl Source {
         let (site, snapshots) = (Site::new(), Arc::<Snapshots>::default());
         site.write("file", "first");
         let listen = ([127, 0, 0, 1], 0).into();
-        let primary = Primary::start_with(site.paths.clone(), listen, Some(snapshots.clone()));
+        let primary = Primary::start_with(
+            site.paths.clone(),
+            listen,
+            Some(snapshots.clone()),
+            MAX_PAUSE,
+        );
         Self {
             address: primary.unwrap().address().to_string(),
             site,
