@@ -7,6 +7,7 @@ pub mod data;
 pub mod description;
 pub mod domain;
 pub mod exported;
+pub(crate) mod fields;
 pub mod grant;
 pub mod health;
 pub mod isolation;

@@ -5,11 +5,11 @@
 //! partitions, `OnDelete`, and the message of a container that does not start.
 //!
 //! In `health/`: `kinds` and `jobs` (the built-in rules), `startup` (slow pods), `rules` (the author's rules), `pods` (the messages of pods), `stuck` (pods on an old
-//! template), `fields` (reading a status).
+//! template).
 
 use serde_json::Value;
 
-use self::fields::{number, text};
+use super::fields::{self, number, text};
 use crate::{
     cause::Cause,
     id::{Epoch, Generation},
@@ -17,7 +17,6 @@ use crate::{
     workload::{GroupKind, ManifestId, Readiness, ScalePath, ScaleTarget, Share},
 };
 
-mod fields;
 mod jobs;
 mod kinds;
 mod pods;

@@ -8,7 +8,10 @@ use std::{
 use serde_json::Value;
 
 use super::Reading;
-use crate::workload::{HttpGate, PrometheusGate};
+use crate::{
+    model::fields::{items, text},
+    workload::{HttpGate, PrometheusGate},
+};
 
 /// The most pods that one HTTP gate calls in one check.
 const MAX_TARGETS: usize = 16;
@@ -16,16 +19,6 @@ const MAX_TARGETS: usize = 16;
 /// The pods that ran before the new revision was applied, by UID, each with the restarts of its containers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OldPods(BTreeMap<String, BTreeMap<String, u64>>);
-
-fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
-    let found = object.pointer(pointer).and_then(Value::as_str);
-    found.unwrap_or_default()
-}
-
-fn items<'a>(object: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> {
-    let found = object.pointer(pointer).and_then(Value::as_array);
-    found.into_iter().flatten()
-}
 
 fn restarts(pod: &Value) -> impl Iterator<Item = (&str, u64)> {
     let statuses = items(pod, "/status/initContainerStatuses");

@@ -6,27 +6,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::LogQuery;
-use crate::health::bounded;
+use crate::{
+    health::bounded,
+    model::fields::{self, items},
+};
 
 /// The longest chain of owners between a pod and a manifest: a `LeaderWorkerSet`, its `StatefulSet`, a leader, and the `StatefulSet` of
 /// the workers.
 const MAX_OWNERS: usize = 4;
 
 fn text(object: &Value, pointer: &str) -> String {
-    bounded(
-        object
-            .pointer(pointer)
-            .and_then(Value::as_str)
-            .unwrap_or_default(),
-    )
-}
-
-fn items<'a>(object: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
-    object
-        .pointer(pointer)
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
+    bounded(fields::text(object, pointer))
 }
 
 fn number(value: &Value) -> u32 {

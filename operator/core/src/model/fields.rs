@@ -1,28 +1,31 @@
-//! Reading the status of an object.
+//! Reads the fields and the conditions of a Kubernetes object.
 
 use std::borrow::Cow;
 
 use serde_json::Value;
 
 /// A text; empty if there is none.
-pub(super) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
+pub(crate) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
     let found = object.pointer(pointer).and_then(Value::as_str);
     found.unwrap_or_default()
 }
 
 /// A whole number.
-pub(super) fn number(object: &Value, pointer: &str) -> Option<u64> {
+pub(crate) fn number(object: &Value, pointer: &str) -> Option<u64> {
     object.pointer(pointer).and_then(Value::as_u64)
 }
 
 /// The items of a list; none if there is no list.
-pub(super) fn items<'a>(object: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> {
+pub(crate) fn items<'a>(
+    object: &'a Value,
+    pointer: &str,
+) -> impl Iterator<Item = &'a Value> + use<'a> {
     let found = object.pointer(pointer).and_then(Value::as_array);
     found.into_iter().flatten()
 }
 
 /// Status, reason and message of the condition of this type.
-pub(super) fn condition<'a>(object: &'a Value, name: &str) -> Option<(&'a str, &'a str, &'a str)> {
+pub(crate) fn condition<'a>(object: &'a Value, name: &str) -> Option<(&'a str, &'a str, &'a str)> {
     let mut conditions = items(object, "/status/conditions");
     let found = conditions.find(|condition| text(condition, "/type") == name)?;
     Some((
@@ -33,12 +36,12 @@ pub(super) fn condition<'a>(object: &'a Value, name: &str) -> Option<(&'a str, &
 }
 
 /// Whether the condition of this type is true.
-pub(super) fn holds(object: &Value, name: &str) -> bool {
+pub(crate) fn holds(object: &Value, name: &str) -> bool {
     condition(object, name).is_some_and(|(status, ..)| status == "True")
 }
 
 /// The object without the conditions that are about an older generation of it.
-pub(super) fn with_current_conditions(object: &Value) -> Cow<'_, Value> {
+pub(crate) fn with_current_conditions(object: &Value) -> Cow<'_, Value> {
     let generation = number(object, "/metadata/generation").unwrap_or(0);
     let is_outdated = |condition: &Value| {
         number(condition, "/observedGeneration").is_some_and(|it| (1..generation).contains(&it))
