@@ -9,7 +9,7 @@
 //! ```
 //!
 //! The input of each step is a type that only the step before produces, so no step can be skipped. Start reading at [`round`].
-//! Each job has a struct with the parts that it uses, and imports only the modules above it in this table.
+//! Each job has a struct with the stores and the jobs that it calls, and imports only the modules above it in this table.
 //!
 //! | module | job |
 //! |---|---|
@@ -19,6 +19,7 @@
 //! | [`ledger`] | reads the slice and the lease, and proposes confirmations |
 //! | [`build`] | verifies a placement and builds its objects, without IO |
 //! | [`state`] | holds this process's memory of each workload |
+//! | [`stores`] | lends the stores above to every job below |
 //! | [`inputs`] | gathers the inputs of the verification |
 //! | [`status`] | builds and sends the reports |
 //! | [`source`] | labels and holds the objects that another tool deploys |
@@ -64,6 +65,7 @@ mod run;
 mod source;
 mod state;
 mod status;
+mod stores;
 mod tenure;
 mod trial;
 

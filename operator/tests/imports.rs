@@ -37,7 +37,7 @@ const LAYERS: [(&str, &[&str], &str); 4] = [
     (
         "src",
         &["realize"],
-        "metrics objects acme ledger build state inputs status source tenure bundles guests remove data apply gates restarts trial inspect round follow run",
+        "metrics objects acme ledger build state stores inputs status source tenure bundles guests remove data apply gates restarts trial inspect round follow run",
     ),
     (
         "core/src",

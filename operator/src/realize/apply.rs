@@ -56,38 +56,26 @@ use super::{
     build::{Built, BuiltObject, verify::Verified},
     bundles::Bundles,
     guests::namespace::Namespaces,
-    ledger::Ledger,
     metrics::RealizeMetrics,
     objects::{
-        Objects, Write,
-        autoscalers::Autoscalers,
+        Write,
         id::ObjectId,
         injected,
-        inventories::Inventories,
         inventory::Inventory,
-        live::Live,
         owned::{fingerprint, is_drift, light},
-        pod_lists::PodLists,
-        waits::{self, Waits},
+        waits::{self},
     },
     remove::waves::Terms,
-    state::{Workloads, record::Record},
+    state::record::Record,
     status::findings::Findings,
+    stores::Stores,
 };
-use crate::cluster::{CallError, Cluster, applying};
+use crate::cluster::{CallError, applying};
 
 /// The parts of this host that applying uses.
 pub(super) struct Host<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ledger: Ledger<'a>,
-    pub(super) objects: &'a Objects,
-    pub(super) live: &'a Live,
-    pub(super) waits: &'a Waits,
-    pub(super) autoscalers: &'a Autoscalers,
-    pub(super) pods: &'a PodLists,
-    pub(super) inventories: &'a Inventories<'a>,
+    pub(super) stores: &'a Stores<'a>,
     pub(super) namespaces: &'a Namespaces,
-    pub(super) workloads: &'a Workloads,
     pub(super) bundles: &'a Bundles<'a>,
     pub(super) contests: Contests,
     pub(super) metrics: RealizeMetrics,
@@ -96,6 +84,7 @@ pub(super) struct Host<'a> {
 /// One round of applying.
 struct Round<'a> {
     host: &'a Host<'a>,
+    stores: &'a Stores<'a>,
     verified: &'a Verified<'a>,
     record: Record,
     inventory: Inventory,
@@ -136,10 +125,14 @@ impl Host<'_> {
             (true, _) => drop(timer),
         }
         let key = verified.key();
-        self.live.watch(inventory.kinds());
-        self.waits.set(key, &findings.waits_for);
-        self.inventories.lock().insert(key.clone(), inventory);
-        self.workloads
+        self.stores.live.watch(inventory.kinds());
+        self.stores.waits.set(key, &findings.waits_for);
+        self.stores
+            .inventories
+            .lock()
+            .insert(key.clone(), inventory);
+        self.stores
+            .workloads
             .update(key, |state| state.record = Some(record));
         findings
     }
@@ -148,9 +141,10 @@ impl Host<'_> {
 impl<'a> Round<'a> {
     fn new(host: &'a Host<'a>, verified: &'a Verified<'a>, inventory: Inventory) -> Self {
         let wanted = Record::of(verified.placement());
-        let before = host.workloads.record(verified.key());
+        let before = host.stores.workloads.record(verified.key());
         Self {
             host,
+            stores: host.stores,
             verified,
             record: match before {
                 Some(before) => before.or(wanted),
@@ -222,7 +216,7 @@ impl Round<'_> {
             let is_installed = || {
                 objects.iter().any(|built| {
                     built.stage.wave > LAST_PASSIVE_WAVE
-                        && self.host.live.is_of(&built.id, self.key())
+                        && self.stores.live.is_of(&built.id, self.key())
                 })
             };
             if self.findings.waiting.is_some()
@@ -257,7 +251,7 @@ impl Round<'_> {
 
     /// Whether the workload must not run here any more, because the lease ended during this round.
     fn must_stop(&self) -> bool {
-        self.verified.stops_with_lease() && !self.host.ledger.holds_lease()
+        self.verified.stops_with_lease() && !self.stores.ledger.holds_lease()
     }
 
     /// Removes the objects that cannot be stopped otherwise, adopted objects too: nothing of the workload may run here.
@@ -327,13 +321,13 @@ impl Round<'_> {
                     .inventory
                     .objects
                     .keys()
-                    .any(|id| id.manifest() == *failed && self.host.live.is_of(id, self.key()))
+                    .any(|id| id.manifest() == *failed && self.stores.live.is_of(id, self.key()))
         })
     }
 
     /// How a task has ended here, which the ledger may not know yet.
     fn end_of(&self, built: &BuiltObject) -> Option<End> {
-        self.host
+        self.stores
             .live
             .end(&built.id)
             .filter(|(_, manifest)| Some(*manifest) == built.task)
@@ -358,12 +352,12 @@ impl Round<'_> {
             return Ok(());
         }
         self.confine(&mut built).await?;
-        if let Some(live) = &self.host.live.get(&built.id) {
+        if let Some(live) = &self.stores.live.get(&built.id) {
             self.leave_count(&mut built, live);
         }
         if injected::has_placeholder(&built.id, &built.object) {
             // Not from the watch: a stale object would let Hanse overwrite the injected value.
-            let found = self.host.objects.get(&built.id, &built.version).await?;
+            let found = self.stores.objects.get(&built.id, &built.version).await?;
             injected::keep(
                 &built.id,
                 &mut built.object,
@@ -383,27 +377,27 @@ impl Round<'_> {
         };
         if id.is("apiextensions.k8s.io", "CustomResourceDefinition") {
             let group = answer["spec"]["group"].as_str().unwrap_or_default();
-            self.host.objects.forget_group(group);
+            self.stores.objects.forget_group(group);
         }
         let stored = light(answer);
         let digest = fingerprint(&stored);
-        self.host.live.put(&built.id, self.key(), &stored);
+        self.stores.live.put(&built.id, self.key(), &stored);
         self.record.objects.insert(built.id, digest);
         Ok(())
     }
 
     /// Whether an object has the fields that were applied.
     fn is_as_applied(&self, id: &ObjectId, applied: &Digest) -> bool {
-        match self.host.live.get(id) {
+        match self.stores.live.get(id) {
             Some(live) => fingerprint(&live) == *applied,
             // The watch has not shown it yet.
-            None => !self.host.live.is_gone(id),
+            None => !self.stores.live.is_gone(id),
         }
     }
 
     /// Whether an object that was changed has to wait until it is set back, because somebody changes it again and again.
     fn is_contested(&mut self, id: &ObjectId) -> bool {
-        let live = self.host.live.get(id);
+        let live = self.stores.live.get(id);
         let by = live.as_ref().and_then(contest::changed_by);
         // An object that Hanse stopped itself starts again at once.
         if by == Some(names::FIELD_MANAGER) {
@@ -463,7 +457,7 @@ impl Round<'_> {
         if self.findings.waiting.is_none() {
             self.findings.waiting = objects.iter().find_map(|built| {
                 let message = format!("{} {}", built.id, self.why_awaited(built)?);
-                let live = self.host.live.get(&built.id).unwrap_or_default();
+                let live = self.stores.live.get(&built.id).unwrap_or_default();
                 Some(health::cause_of_wait(&live).with(message))
             });
         }
@@ -482,10 +476,10 @@ impl Round<'_> {
         {
             return None;
         }
-        let Some(live) = self.host.live.get(&built.id) else {
+        let Some(live) = self.stores.live.get(&built.id) else {
             return Some("is not there yet".to_owned());
         };
-        match health::assess_awaited(&live, &self.host.workloads.rules(self.key())) {
+        match health::assess_awaited(&live, &self.stores.workloads.rules(self.key())) {
             Health::Ready => (built.task.is_some() && built.stage.step > 0)
                 .then(|| "has not succeeded yet".to_owned()),
             Health::Progressing { message }

@@ -3,24 +3,17 @@
 
 use hanse_core::{id::WorkloadKey, slice::PlacementPhase};
 
-use super::{
-    ledger::Ledger,
-    objects::{inventories::Inventories, inventory::Inventory},
-    status::Reporter,
-};
-use crate::cluster::agenda::Agenda;
+use super::{objects::inventory::Inventory, status::Reporter, stores::Stores};
 
 pub(super) struct Bundles<'a> {
-    pub(super) ledger: Ledger<'a>,
-    pub(super) agenda: &'a Agenda<WorkloadKey>,
-    pub(super) inventories: &'a Inventories<'a>,
+    pub(super) stores: &'a Stores<'a>,
     pub(super) reporter: &'a Reporter<'a>,
 }
 
 impl Bundles<'_> {
     /// Marks the main workload of a companion, which may wait for it.
     pub(super) fn wake_main(&self, key: &WorkloadKey) {
-        let inventories = self.inventories.lock();
+        let inventories = self.stores.inventories.lock();
         let main_of = |key: &WorkloadKey| {
             Some(
                 inventories
@@ -34,12 +27,13 @@ impl Bundles<'_> {
         };
         // Two workloads that name each other would mark each other for ever.
         if let Some(main) = main_of(key).filter(|main| main_of(main).is_none()) {
-            self.agenda.mark(main);
+            self.stores.agenda.mark(main);
         }
     }
 
     fn has_revision(&self, key: &WorkloadKey, revision: &str) -> bool {
-        self.inventories
+        self.stores
+            .inventories
             .lock()
             .get(key)
             .and_then(|inventory| inventory.bundle.as_ref())
@@ -52,7 +46,7 @@ impl Bundles<'_> {
     }
 
     fn listed_companions(&self, main: &WorkloadKey) -> Vec<WorkloadKey> {
-        let inventories = self.inventories.lock();
+        let inventories = self.stores.inventories.lock();
         let bundle = inventories
             .get(main)
             .and_then(|inventory| inventory.bundle.as_ref());
@@ -69,7 +63,7 @@ impl Bundles<'_> {
         main: &WorkloadKey,
         key: &WorkloadKey,
     ) -> Option<WorkloadKey> {
-        let bundle = self.inventories.lock().get(main)?.bundle.clone()?;
+        let bundle = self.stores.inventories.lock().get(main)?.bundle.clone()?;
         let mut awaited = bundle
             .companions
             .iter()
@@ -89,7 +83,7 @@ impl Bundles<'_> {
         inventory: &Inventory,
     ) -> Option<WorkloadKey> {
         let main = inventory.bundle.as_ref()?.main.as_ref()?.key(key);
-        let slice = self.ledger.slice()?;
+        let slice = self.stores.ledger.slice()?;
         if slice.placements.contains_key(&main) {
             // An upgrade has dropped it, and the old pods may still need its objects.
             let is_listed = self.listed_companions(&main).contains(key);
@@ -101,7 +95,7 @@ impl Bundles<'_> {
         }
         let last_wave =
             |inventory: &Inventory| inventory.objects.values().map(|entry| entry.wave).max();
-        let inventories = self.inventories.lock();
+        let inventories = self.stores.inventories.lock();
         let mut leaving = inventories
             .iter()
             .filter(|(other, _)| slice.removals.contains_key(*other));

@@ -20,19 +20,15 @@ use super::{
     objects::{Objects, inventories::Inventories},
     source::Sources,
     state::Workloads,
+    stores::Stores,
     tenure::Tenures,
 };
 use crate::cluster::{Cluster, agenda::Agenda};
 
 pub(super) struct Copies<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ledger: Ledger<'a>,
-    pub(super) agenda: &'a Agenda<WorkloadKey>,
+    pub(super) stores: &'a Stores<'a>,
     /// The workloads whose chore is due.
     pub(super) chores: Agenda<WorkloadKey>,
-    pub(super) objects: &'a Objects,
-    pub(super) inventories: &'a Inventories<'a>,
     pub(super) sources: &'a Sources<'a>,
     pub(super) tenures: &'a Tenures<'a>,
-    pub(super) workloads: &'a Workloads,
 }

@@ -12,23 +12,12 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use super::{
-    ledger::Ledger, objects::inventories::Inventories, state::Workloads, status::Reporter,
-};
-use crate::{
-    authors::Authors,
-    cluster::{Cluster, agenda::Agenda},
-    observe::Terms,
-};
+use super::{status::Reporter, stores::Stores};
+use crate::cluster::agenda::Agenda;
 
 /// The sources of the events, and the state that an event outdates.
 pub(super) struct Triggers<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ledger: Ledger<'a>,
-    pub(super) terms: &'a Terms,
-    pub(super) authors: &'a Authors,
-    pub(super) inventories: &'a Inventories<'a>,
-    pub(super) workloads: &'a Workloads,
+    pub(super) stores: &'a Stores<'a>,
     pub(super) reporter: &'a Reporter<'a>,
 }
 
@@ -36,33 +25,36 @@ impl Triggers<'_> {
     /// Waits until this process has a slice as the active operator, and has read this cluster's terms.
     pub(super) async fn first_inputs(&self) {
         // The senders live as long as this process, so the waits end only with a value.
-        let mut standing = self.ledger.uplink.standing();
+        let mut standing = self.stores.ledger.uplink.standing();
         let _ = standing
             .wait_for(|standing| standing.told_as == Some(Role::Active))
             .await;
-        let mut grants = self.terms.grants.clone();
-        let mut attributes = self.terms.attributes.clone();
+        let mut grants = self.stores.terms.grants.clone();
+        let mut attributes = self.stores.terms.attributes.clone();
         let _ = grants.wait_for(Option::is_some).await;
         let _ = attributes.wait_for(Option::is_some).await;
     }
 
     /// Marks all guests at the start, when a policy changes, and when this member is revoked or attached again.
     pub(super) async fn follow_guests(&self, agenda: &Agenda<WorkloadKey>) {
-        let (mut hosting, mut standing) =
-            (self.terms.hosting.clone(), self.ledger.uplink.standing());
+        let (mut hosting, mut standing) = (
+            self.stores.terms.hosting.clone(),
+            self.stores.ledger.uplink.standing(),
+        );
         loop {
             hosting.mark_unchanged();
             let revoked = standing.borrow().revoked;
-            let mut keys: Vec<_> = self.inventories.lock().keys().cloned().collect();
+            let mut keys: Vec<_> = self.stores.inventories.lock().keys().cloned().collect();
             keys.extend(
-                self.ledger
+                self.stores
+                    .ledger
                     .slice()
                     .iter()
                     .flat_map(|slice| slice.placements.keys().cloned()),
             );
             agenda.mark_all(
                 keys.into_iter()
-                    .filter(|key| key.owner != self.cluster.owner),
+                    .filter(|key| key.owner != self.stores.cluster.owner),
             );
             let is_open = tokio::select! {
                 biased;
@@ -77,7 +69,7 @@ impl Triggers<'_> {
 
     /// Marks the workloads whose placement or removal is new in the slice.
     pub(super) async fn follow_slice(&self, agenda: &Agenda<WorkloadKey>) {
-        let mut slices = self.ledger.uplink.slice();
+        let mut slices = self.stores.ledger.uplink.slice();
         slices.mark_changed();
         let mut last: Option<Arc<Slice>> = None;
         while slices.changed().await.is_ok() {
@@ -87,7 +79,7 @@ impl Triggers<'_> {
             // The ledger forgets no member, so a longer list has new members.
             let before = last.as_ref().map_or(0, |last| last.members.len());
             if slice.members.len() > before {
-                self.authors.meet(&slice);
+                self.stores.authors.meet(&slice);
             }
             // Workloads whose row is gone are marked too: their round drops their report and deletes nothing.
             if let Some(last) = &last {
@@ -106,8 +98,10 @@ impl Triggers<'_> {
 
     /// Marks all placements when the terms of this cluster change.
     pub(super) async fn follow_terms(&self, agenda: &Agenda<WorkloadKey>) {
-        let (mut grants, mut attributes) =
-            (self.terms.grants.clone(), self.terms.attributes.clone());
+        let (mut grants, mut attributes) = (
+            self.stores.terms.grants.clone(),
+            self.stores.terms.attributes.clone(),
+        );
         loop {
             let changed = tokio::select! {
                 changed = grants.changed() => changed,
@@ -116,9 +110,12 @@ impl Triggers<'_> {
             if changed.is_err() {
                 return;
             }
-            self.workloads.for_each(|_, state| state.record = None);
+            self.stores
+                .workloads
+                .for_each(|_, state| state.record = None);
             agenda.mark_all(
-                self.ledger
+                self.stores
+                    .ledger
                     .slice()
                     .iter()
                     .flat_map(|slice| slice.placements.keys().cloned()),
@@ -129,21 +126,21 @@ impl Triggers<'_> {
     /// Marks the workloads whose Services the gateway stops reaching or reaches again, and the sources whose capture has a new result.
     pub(super) async fn follow_surroundings(&self, agenda: &Agenda<WorkloadKey>) {
         tokio::join!(
-            follow_keys(self.cluster.unreachable.subscribe(), agenda),
-            follow_keys(self.cluster.uncaptured.subscribe(), agenda),
+            follow_keys(self.stores.cluster.unreachable.subscribe(), agenda),
+            follow_keys(self.stores.cluster.uncaptured.subscribe(), agenda),
         );
     }
 
     /// Gives the workloads that stop with this member's lease an urgent round when the lease ends, and when it is held again.
     pub(super) async fn follow_lease(&self, agenda: &Agenda<WorkloadKey>) {
-        let mut standing = self.ledger.uplink.standing();
+        let mut standing = self.stores.ledger.uplink.standing();
         let mut held = false;
         loop {
             let ends = standing.borrow_and_update().lease_ends;
             let now_held = ends.is_some_and(|ends| ends > Instant::now());
             if now_held != held {
                 held = now_held;
-                let inventories = self.inventories.lock();
+                let inventories = self.stores.inventories.lock();
                 let singles = inventories
                     .iter()
                     .filter(|(_, inventory)| inventory.stops_with_lease());

@@ -19,33 +19,15 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{
-    ledger::Ledger,
-    objects::{inventories::Inventories, live::Live},
-    state::Workloads,
-    status::Reporter,
-};
-use crate::{
-    cluster::{
-        Cluster,
-        agenda::{Agenda, Next},
-    },
-    observe::Terms,
-};
+use super::{status::Reporter, stores::Stores};
+use crate::cluster::agenda::{Agenda, Next};
 
 /// The workloads whose gates are checked at once.
 const CHECKS: usize = 16;
 
 pub(super) struct Gates<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ledger: Ledger<'a>,
-    pub(super) terms: &'a Terms,
-    pub(super) live: &'a Live,
-    pub(super) inventories: &'a Inventories<'a>,
-    pub(super) workloads: &'a Workloads,
+    pub(super) stores: &'a Stores<'a>,
     pub(super) reporter: &'a Reporter<'a>,
-    /// The workloads that need a round.
-    pub(super) rounds: &'a Agenda<WorkloadKey>,
     /// The workloads under test.
     pub(super) checks: Agenda<WorkloadKey>,
     pub(super) http: OnceLock<Option<reqwest::Client>>,
@@ -60,13 +42,14 @@ impl Gates<'_> {
 
     async fn check(&self, key: &WorkloadKey) -> Next {
         let began = Instant::now();
-        let slice = self.ledger.slice();
+        let slice = self.stores.ledger.slice();
         let is_placed = slice.is_some_and(|slice| slice.placements.contains_key(key));
-        let Some(order) = self.workloads.with_test(key, |test| test.order) else {
+        let Some(order) = self.stores.workloads.with_test(key, |test| test.order) else {
             return Next::Done;
         };
         if !is_placed {
-            self.workloads
+            self.stores
+                .workloads
                 .with(key, |state| state.revision.as_mut()?.test.take());
             return Next::Done;
         }
@@ -79,7 +62,7 @@ impl Gates<'_> {
 
     /// Counts a reading, and asks for a round if the report or the revision has to change.
     fn note(&self, key: &WorkloadKey, order: Test, reading: &Reading) {
-        let needs_round = self.workloads.with(key, |state| {
+        let needs_round = self.stores.workloads.with(key, |state| {
             let revision = state.revision.as_mut()?;
             let test = revision.test.as_mut().filter(|test| test.order == order)?;
             // A stalled process has seen nothing of the time in between.
@@ -98,13 +81,13 @@ impl Gates<'_> {
             Some(needs_round)
         });
         if needs_round == Some(true) {
-            self.rounds.mark(key.clone());
+            self.stores.agenda.mark(key.clone());
         }
     }
 
     /// Proposes a verdict that the ledger has not answered yet.
     async fn send_verdict(&self, key: &WorkloadKey, order: Test) {
-        let unsent = self.workloads.with_test(key, |test| {
+        let unsent = self.stores.workloads.with_test(key, |test| {
             let verdict = test.soak.verdict().cloned();
             verdict.filter(|verdict| test.order == order && test.sent.as_ref() != Some(verdict))
         });
@@ -116,8 +99,8 @@ impl Gates<'_> {
             attempt: order.attempt,
             verdict: verdict.clone(),
         };
-        if self.ledger.confirm(command).await {
-            self.workloads.with_test(key, |test| {
+        if self.stores.ledger.confirm(command).await {
+            self.stores.workloads.with_test(key, |test| {
                 if test.order == order {
                     test.sent = Some(verdict);
                 }

@@ -9,20 +9,9 @@ mod limits;
 pub(super) mod namespace;
 mod notice;
 
-use super::{
-    ledger::Ledger,
-    objects::{Objects, inventories::Inventories},
-    state::Workloads,
-    status::Reporter,
-};
-use crate::{cluster::Cluster, observe::Terms};
+use super::{status::Reporter, stores::Stores};
 
 pub(super) struct Guests<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ledger: Ledger<'a>,
-    pub(super) terms: &'a Terms,
-    pub(super) objects: &'a Objects,
-    pub(super) inventories: &'a Inventories<'a>,
-    pub(super) workloads: &'a Workloads,
+    pub(super) stores: &'a Stores<'a>,
     pub(super) reporter: &'a Reporter<'a>,
 }

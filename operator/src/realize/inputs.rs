@@ -11,24 +11,16 @@ use tracing::debug;
 
 use super::{
     build::verify::{Dereferenced, Verified},
-    ledger::Ledger,
-    objects::inventories::Inventories,
+    stores::Stores,
 };
 use crate::{
-    authors::Authors,
-    cluster::Cluster,
-    observe::Terms,
     seal::{Circles, SealError},
     uplink::Uncertified,
 };
 
 pub(super) struct Inputs<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ledger: Ledger<'a>,
-    pub(super) terms: &'a Terms,
-    pub(super) authors: &'a Authors,
+    pub(super) stores: &'a Stores<'a>,
     pub(super) circles: Circles,
-    pub(super) inventories: &'a Inventories<'a>,
 }
 
 impl Inputs<'_> {
@@ -41,6 +33,7 @@ impl Inputs<'_> {
         placement: &'a AssignedPlacement,
     ) -> Option<Dereferenced<'a>> {
         let knows_author = self
+            .stores
             .authors
             .accept(slice, key, &placement.home, &placement.proof)
             .await?;
@@ -64,13 +57,13 @@ impl Inputs<'_> {
             knows_author,
             values,
             data_password,
-            fence_key: self.ledger.uplink.fence_key(),
-            member: &self.cluster.member,
-            owner: &self.cluster.owner,
-            inventory: self.inventories.lock().get(key).cloned(),
-            grants: self.terms.grants.borrow().clone()?,
-            attributes: self.terms.attributes.borrow().clone()?,
-            fence: self.cluster.fence.as_ref(),
+            fence_key: self.stores.ledger.uplink.fence_key(),
+            member: &self.stores.cluster.member,
+            owner: &self.stores.cluster.owner,
+            inventory: self.stores.inventories.lock().get(key).cloned(),
+            grants: self.stores.terms.grants.borrow().clone()?,
+            attributes: self.stores.terms.attributes.borrow().clone()?,
+            fence: self.stores.cluster.fence.as_ref(),
         })
     }
 
@@ -80,7 +73,7 @@ impl Inputs<'_> {
             return true;
         }
         let (key, proof) = (verified.key(), &verified.placement().proof);
-        let certified = self.authors.certify_command(slice, key, proof).await;
+        let certified = self.stores.authors.certify_command(slice, key, proof).await;
         if let Err(why) = certified {
             debug!(workload = %key, %why, "a version waits until it is certified as the current version");
         }
@@ -94,10 +87,10 @@ impl Inputs<'_> {
         };
         let statement = Statement::Revision {
             workload: verified.key().clone(),
-            host: self.cluster.member.clone(),
+            host: self.stores.cluster.member.clone(),
             assignment,
         };
-        let certified = self.ledger.uplink.certify(statement).await;
+        let certified = self.stores.ledger.uplink.certify(statement).await;
         if let Err(why) = &certified {
             debug!(workload = %verified.key(), %why, "a revision waits until it is certified");
         }
@@ -112,21 +105,22 @@ impl Inputs<'_> {
         epoch: Epoch,
     ) -> bool {
         let applied = self
+            .stores
             .inventories
             .lock()
             .get(key)
             .map(|inventory| inventory.epoch_in(&slice.federation.id));
-        if applied <= Some(epoch) || !self.ledger.uplink.is_strict() {
+        if applied <= Some(epoch) || !self.stores.ledger.uplink.is_strict() {
             return true;
         }
         let statement = Statement::Epoch {
             workload: key.clone(),
-            host: self.cluster.member.clone(),
+            host: self.stores.cluster.member.clone(),
             epoch,
         };
-        let certified = self.ledger.uplink.certify(statement).await;
+        let certified = self.stores.ledger.uplink.certify(statement).await;
         if certified.is_ok()
-            && let Some(inventory) = self.inventories.lock().get_mut(key)
+            && let Some(inventory) = self.stores.inventories.lock().get_mut(key)
         {
             inventory.epoch = epoch;
         }

@@ -13,14 +13,9 @@ use hanse_core::{
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use super::{
-    ledger::Ledger,
-    objects::{inventories::Inventories, live::Live, scope::Scope},
-};
+use super::{objects::scope::Scope, stores::Stores};
 use crate::{
-    authors::Authors,
-    cluster::{CallError, Cluster},
-    observe::Terms,
+    cluster::CallError,
     seal::seal_to,
     uplink::{AskedTrial, INSPECTIONS_AT_ONCE},
 };
@@ -37,19 +32,14 @@ const LEAST_TURN: Duration = Duration::from_millis(200);
 const BYTES_PER_SECOND: u32 = 256 * 1024;
 
 pub(super) struct Inspector<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ledger: Ledger<'a>,
-    pub(super) terms: &'a Terms,
-    pub(super) authors: &'a Authors,
-    pub(super) live: &'a Live,
-    pub(super) inventories: &'a Inventories<'a>,
+    pub(super) stores: &'a Stores<'a>,
 }
 
 impl Inspector<'_> {
     pub(super) async fn answer_inspections(&self) {
         let busy = Mutex::default();
         stream::repeat(())
-            .then(|()| self.ledger.uplink.next_inspection())
+            .then(|()| self.stores.ledger.uplink.next_inspection())
             .for_each_concurrent(INSPECTIONS_AT_ONCE, |asked| {
                 Box::pin(self.answer_inspection(asked, &busy))
             })
@@ -64,20 +54,33 @@ impl Inspector<'_> {
         let signed = &asked.trial;
         let request = match self.authorize(signed).await {
             Ok(request) => request,
-            Err(denial) => return self.ledger.uplink.inspected(&asked, Err(denial)).await,
+            Err(denial) => {
+                return self
+                    .stores
+                    .ledger
+                    .uplink
+                    .inspected(&asked, Err(denial))
+                    .await;
+            }
         };
         let owner = &request.workload.owner;
         if busy.lock().get(owner) >= Some(&OF_ONE_OWNER) {
             let denial = Denial::Unavailable("it is busy with other requests of your owner".into());
-            return self.ledger.uplink.inspected(&asked, Err(denial)).await;
+            return self
+                .stores
+                .ledger
+                .uplink
+                .inspected(&asked, Err(denial))
+                .await;
         }
         *busy.lock().entry(owner.clone()).or_default() += 1;
         let sealed = self.sealed_response(&request).await;
         let bytes = sealed.as_ref().map_or(0, |response| {
             u32::try_from(response.len()).unwrap_or(u32::MAX)
         });
-        let reply = sealed.map(|response| signed.answer(response, &self.ledger.uplink.key()));
-        self.ledger.uplink.inspected(&asked, reply).await;
+        let reply =
+            sealed.map(|response| signed.answer(response, &self.stores.ledger.uplink.key()));
+        self.stores.ledger.uplink.inspected(&asked, reply).await;
         sleep(LEAST_TURN.max(Duration::from_secs(1) * bytes / BYTES_PER_SECOND)).await;
         *busy.lock().entry(owner.clone()).or_default() -= 1;
     }
@@ -85,19 +88,20 @@ impl Inspector<'_> {
     /// The request, if a current member of the workload's owner signed it for this host, and the grants allow it.
     async fn authorize(&self, signed: &SignedRequest) -> Result<Request, Denial> {
         let starting = || Denial::Unavailable("its operator is starting".into());
-        let slice = self.ledger.slice().ok_or_else(starting)?;
+        let slice = self.stores.ledger.slice().ok_or_else(starting)?;
         let request = signed.verify(&slice.federation.id)?;
         let workload = &request.workload;
         let is_current = slice.members.values().any(|member| {
             member.key == signed.key && member.owner == workload.owner && !member.lease.is_revoked()
         });
-        if request.host != self.cluster.member || !is_current {
+        if request.host != self.stores.cluster.member || !is_current {
             return Err(Denial::Refused(
                 "the request is for another host, or from another owner".into(),
             ));
         }
         // The list of members is the leader's word.
         if self
+            .stores
             .authors
             .certify_key(&workload.owner, signed.key)
             .await
@@ -107,10 +111,16 @@ impl Inspector<'_> {
                 "no majority of the voters confirms the asker's key".into(),
             ));
         }
-        if workload.owner == self.cluster.owner {
+        if workload.owner == self.stores.cluster.owner {
             return Ok(request);
         }
-        let hosting = self.terms.hosting.borrow().clone().ok_or_else(starting)?;
+        let hosting = self
+            .stores
+            .terms
+            .hosting
+            .borrow()
+            .clone()
+            .ok_or_else(starting)?;
         let needed = match request.query {
             Query::Pods | Query::Events => Visibility::Pods,
             Query::Logs(_) => Visibility::Logs,
@@ -143,12 +153,17 @@ impl Inspector<'_> {
     }
 
     async fn read(&self, request: &Request) -> Result<Response, CallError> {
-        let objects = self.inventories.live_objects(&request.workload, self.live);
-        let scope = Scope::read(&self.cluster.client, &objects).await?;
+        let objects = self
+            .stores
+            .inventories
+            .live_objects(&request.workload, self.stores.live);
+        let scope = Scope::read(&self.stores.cluster.client, &objects).await?;
         Ok(match &request.query {
             Query::Pods => scope.pod_rows(),
-            Query::Events => scope.events(&self.cluster.client).await?,
-            Query::Logs(query) => Response::Logs(logs::page(self.cluster, &scope, query).await),
+            Query::Events => scope.events(&self.stores.cluster.client).await?,
+            Query::Logs(query) => {
+                Response::Logs(logs::page(self.stores.cluster, &scope, query).await)
+            }
         })
     }
 }

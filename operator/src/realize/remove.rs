@@ -31,34 +31,18 @@ use super::{
         evict::Scope,
         namespace::{self, Namespaces},
     },
-    ledger::{LOOK_AGAIN, Ledger},
-    objects::{
-        Objects,
-        inventories::Inventories,
-        inventory::{self, Inventory},
-        live::Live,
-        waits::Waits,
-    },
+    ledger::LOOK_AGAIN,
+    objects::inventory::{self, Inventory},
     source::Sources,
-    state::Workloads,
     status::{Reporter, findings::WATCH_FAILED},
+    stores::Stores,
     tenure::Tenures,
 };
-use crate::{
-    authors::Authors,
-    cluster::{CallError, Cluster, agenda::Next},
-};
+use crate::cluster::{CallError, agenda::Next};
 
 pub(super) struct Remover<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ledger: Ledger<'a>,
-    pub(super) authors: &'a Authors,
-    pub(super) objects: &'a Objects,
-    pub(super) live: &'a Live,
-    pub(super) waits: &'a Waits,
-    pub(super) inventories: &'a Inventories<'a>,
+    pub(super) stores: &'a Stores<'a>,
     pub(super) namespaces: &'a Namespaces,
-    pub(super) workloads: &'a Workloads,
     pub(super) reporter: &'a Reporter<'a>,
     pub(super) bundles: &'a Bundles<'a>,
     pub(super) guests: &'a Guests<'a>,
@@ -72,7 +56,7 @@ impl Remover<'_> {
         if removal.erases {
             return Box::pin(self.erase(key, removal)).await;
         }
-        let inventory = match self.inventories.for_removal(key).await {
+        let inventory = match self.stores.inventories.for_removal(key).await {
             Ok(inventory) => inventory,
             Err(error) => {
                 self.reporter
@@ -81,7 +65,7 @@ impl Remover<'_> {
             }
         };
         if let Some(inventory) = inventory.filter(|_| !is_on(Mutation::SeeRemoval)) {
-            let federation = self.ledger.slice().map(|slice| slice.federation.id);
+            let federation = self.stores.ledger.slice().map(|slice| slice.federation.id);
             let applied = federation.map(|federation| inventory.epoch_in(&federation));
             if applied.is_none_or(|applied| applied > removal.epoch) {
                 warn!(workload = %key, "ignored a removal that is older than the running placement");
@@ -119,28 +103,32 @@ impl Remover<'_> {
                     .removing(key, removal.epoch, cause.with(messages.join("; ")));
                 return Next::After(WATCH_FAILED);
             }
-            self.workloads.forget(key);
+            self.stores.workloads.forget(key);
             info!(workload = %key, "removed");
         }
-        self.authors.forget(key);
-        self.ledger.uplink.permits().fences.forget(key);
-        self.ledger.confirm_removal(key, removal.epoch).await
+        self.stores.authors.forget(key);
+        self.stores.ledger.uplink.permits().fences.forget(key);
+        self.stores.ledger.confirm_removal(key, removal.epoch).await
     }
 
     /// A move that keeps the claims is the leader's to decide. A deletion, and the loss of a claim, follow from commands of the owner, so
     /// most voters have to confirm them.
     async fn may_remove(&self, key: &WorkloadKey, removal: Removal) -> bool {
         if removal.keep == Keep::Volumes && !removal.deleted
-            || self.workloads.with(key, |state| state.certified_removal) == Some(removal)
+            || self
+                .stores
+                .workloads
+                .with(key, |state| state.certified_removal)
+                == Some(removal)
         {
             return true;
         }
         let statement = Statement::Removal {
             workload: key.clone(),
-            host: self.cluster.member.clone(),
+            host: self.stores.cluster.member.clone(),
             removal,
         };
-        if let Err(why) = self.ledger.uplink.certify(statement).await {
+        if let Err(why) = self.stores.ledger.uplink.certify(statement).await {
             self.reporter.removing(
                 key,
                 removal.epoch,
@@ -153,29 +141,33 @@ impl Remover<'_> {
     }
 
     fn note_certified(&self, key: &WorkloadKey, removal: Removal) {
-        self.workloads
+        self.stores
+            .workloads
             .update(key, |state| state.certified_removal = Some(removal));
     }
 
     fn knows_deletions(&self) -> bool {
-        self.ledger
+        self.stores
+            .ledger
             .slice()
             .is_some_and(|slice| slice.federation.level >= Level::DELETIONS)
     }
 
     /// Tells the ledger of the tasks that completed here before a move, so that the next host does not run them again.
     async fn confirm_completed(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
-        let completed = inventory
-            .objects
-            .keys()
-            .filter_map(|id| match self.live.end(id)? {
-                (End::Completed, manifest) => Some((id.manifest(), manifest)),
-                (End::Failed { .. }, _) => None,
-            });
+        let completed =
+            inventory
+                .objects
+                .keys()
+                .filter_map(|id| match self.stores.live.end(id)? {
+                    (End::Completed, manifest) => Some((id.manifest(), manifest)),
+                    (End::Failed { .. }, _) => None,
+                });
         let objects: BTreeMap<_, _> = completed.collect();
         objects.is_empty()
             || !self.knows_deletions()
             || self
+                .stores
                 .ledger
                 .confirm(Command::Complete {
                     workload: key.clone(),
@@ -197,9 +189,9 @@ impl Remover<'_> {
             deleted,
             ..
         } = removal;
-        self.live.watch(inventory.kinds());
+        self.stores.live.watch(inventory.kinds());
         let all: BTreeSet<_> = inventory.objects.keys().cloned().collect();
-        self.live.forget_ended(&all);
+        self.stores.live.forget_ended(&all);
         let terms = Terms {
             departure: if deleted {
                 Departure::Deleted
@@ -207,7 +199,7 @@ impl Remover<'_> {
                 Departure::Moved
             },
             keep,
-            heirs: self.ledger.heirs(key, &all),
+            heirs: self.stores.ledger.heirs(key, &all),
             moves,
         };
         if inventory.stay.notice.is_some() {
@@ -223,12 +215,12 @@ impl Remover<'_> {
         let made = inventory.made_namespace.clone();
         if let Some(made) = made.filter(|_| keep == Keep::Everything) {
             // Before the first object loses its marks: afterwards nobody knows that it was to stay.
-            namespace::keep(&self.cluster.client, &made).await?;
+            namespace::keep(&self.stores.cluster.client, &made).await?;
         }
         Box::pin(self.make_plain(key, &inventory, removal)).await?;
-        let removed = remove(self.objects, key, &terms, &mut inventory, &all).await;
+        let removed = remove(self.stores.objects, key, &terms, &mut inventory, &all).await;
         // The next round of this removal needs no state but its certificate.
-        self.workloads.forget(key);
+        self.stores.workloads.forget(key);
         self.note_certified(key, removal);
         let Removed { mut pending, left } = removed?;
         if let Some(observed) = inventory.source.as_ref().filter(|_| pending.is_empty()) {
@@ -242,21 +234,24 @@ impl Remover<'_> {
             info!(workload = %key, left, "object retained");
         }
         if !pending.is_empty() {
-            self.inventories.lock().insert(key.clone(), inventory);
+            self.stores
+                .inventories
+                .lock()
+                .insert(key.clone(), inventory);
             return Ok(pending);
         }
-        self.waits.set(key, &BTreeSet::new());
+        self.stores.waits.set(key, &BTreeSet::new());
         let _namespaces = self.namespaces.remove().await;
-        inventory::delete(self.cluster, key).await?;
+        inventory::delete(self.stores.cluster, key).await?;
         // Another workload of this guest uses the same namespace or is about to.
-        let shared = self.ledger.slice().is_some_and(|slice| {
+        let shared = self.stores.ledger.slice().is_some_and(|slice| {
             let mut placed = slice.placements.keys();
             placed.any(|other| other.owner == key.owner && other.namespace == key.namespace)
         });
         if let Some(made) = inventory.made_namespace.filter(|_| !shared) {
-            namespace::remove_unused(self.cluster, &made).await?;
+            namespace::remove_unused(self.stores.cluster, &made).await?;
         }
-        self.inventories.forget(key);
+        self.stores.inventories.forget(key);
         Ok(Vec::new())
     }
 
@@ -267,7 +262,7 @@ impl Remover<'_> {
         mut inventory: Inventory,
     ) -> Result<(), CallError> {
         let mut ids = inventory.objects.keys().cloned().collect();
-        let heirs = self.ledger.heirs(key, &ids);
+        let heirs = self.stores.ledger.heirs(key, &ids);
         ids.retain(|id| heirs.contains_key(&id.manifest()));
         let terms = Terms {
             departure: Departure::Pruned,
@@ -275,8 +270,11 @@ impl Remover<'_> {
             heirs,
             moves: false,
         };
-        remove(self.objects, key, &terms, &mut inventory, &ids).await?;
-        self.inventories.lock().insert(key.clone(), inventory);
+        remove(self.stores.objects, key, &terms, &mut inventory, &ids).await?;
+        self.stores
+            .inventories
+            .lock()
+            .insert(key.clone(), inventory);
         Ok(())
     }
 }

@@ -19,15 +19,12 @@ use super::{
         Actor, Objects, id::ObjectId, inventories::Inventories, inventory, live::Live, scope::Scope,
     },
     state::Workloads,
+    stores::Stores,
 };
 use crate::cluster::{CallError, Cluster};
 
 pub(super) struct Restarts<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) objects: &'a Objects,
-    pub(super) live: &'a Live,
-    pub(super) inventories: &'a Inventories<'a>,
-    pub(super) workloads: &'a Workloads,
+    pub(super) stores: &'a Stores<'a>,
 }
 
 /// The objects of a placement whose controllers replace a pod only when it is ready.
@@ -44,15 +41,15 @@ impl Restarts<'_> {
     /// Deletes one stuck pod of each of the [`ordered_objects`]. Returns whether a pod may get stuck later.
     pub(super) async fn replace_stuck(&self, key: &WorkloadKey, ordered: &[ObjectId]) -> bool {
         let mut is_due_again = false;
-        for id in ordered.iter().filter(|id| self.live.is_of(id, key)) {
-            let Some(object) = self.live.get(id) else {
+        for id in ordered.iter().filter(|id| self.stores.live.is_of(id, key)) {
+            let Some(object) = self.stores.live.get(id) else {
                 continue;
             };
             let is_set = id.kind == "StatefulSet";
             let may_be_stuck = if is_set {
                 has_outdated_pods(&object)
             } else {
-                self.workloads.rules(key).assess(&object) != Health::Ready
+                self.stores.workloads.rules(key).assess(&object) != Health::Ready
             };
             if !may_be_stuck {
                 continue;
@@ -77,8 +74,8 @@ impl Restarts<'_> {
             format!("cnpg.io/cluster={}", id.name)
         };
         let which = ListParams::default().labels(&selector);
-        let pods = self.objects.pods(&id.namespace, &which).await?;
-        let now = self.cluster.clock.now().0.as_second();
+        let pods = self.stores.objects.pods(&id.namespace, &which).await?;
+        let now = self.stores.cluster.clock.now().0.as_second();
         let stuck = if is_set {
             stuck_in_set(object, &pods, now)
         } else {
@@ -102,19 +99,19 @@ impl Restarts<'_> {
             .restarts
             .as_ref()
             .and_then(|restarts| restarts.pod.as_ref());
-        let Some(asked) = asked.filter(|asked| asked.member == self.cluster.member) else {
+        let Some(asked) = asked.filter(|asked| asked.member == self.stores.cluster.member) else {
             return Ok(());
         };
-        let known = self.inventories.lock().get(key).cloned();
+        let known = self.stores.inventories.lock().get(key).cloned();
         let Some(mut known) = known.filter(|known| known.restarted < Some(asked.epoch)) else {
             return Ok(());
         };
-        let objects = self.inventories.live_objects(key, self.live);
-        let scope = Scope::read(&self.cluster.client, &objects).await?;
+        let objects = self.stores.inventories.live_objects(key, self.stores.live);
+        let scope = Scope::read(&self.stores.cluster.client, &objects).await?;
         // The successor of the pod may have the same name, so the request is recorded before the deletion.
         known.restarted = Some(asked.epoch);
-        inventory::write(self.cluster, key, &known).await?;
-        self.inventories.lock().insert(key.clone(), known);
+        inventory::write(self.stores.cluster, key, &known).await?;
+        self.stores.inventories.lock().insert(key.clone(), known);
         match scope
             .pods
             .iter()
@@ -126,11 +123,11 @@ impl Restarts<'_> {
     }
 
     async fn delete(&self, pod: &Value, why: &str) -> Result<(), CallError> {
-        let actor = match self.cluster.isolation.workload_role {
+        let actor = match self.stores.cluster.isolation.workload_role {
             Some(_) => Actor::Applier,
             None => Actor::Operator,
         };
-        self.objects.delete_pod(pod, actor).await?;
+        self.stores.objects.delete_pod(pod, actor).await?;
         let field = |name: &str| pod["metadata"][name].as_str();
         info!(
             namespace = field("namespace"),

@@ -32,6 +32,7 @@ use super::{
         Reporter,
         findings::{Findings, WATCH_FAILED},
     },
+    stores::Stores,
     tenure::Tenures,
 };
 use crate::{
@@ -48,10 +49,7 @@ const CONFIRM_AGAIN: Duration = Duration::from_secs(1);
 const PROMISE_RUNS: &str = "the end of this member's promise to the former primary";
 
 pub(super) struct Rounds<'a> {
-    pub(super) ledger: Ledger<'a>,
-    pub(super) live: &'a Live,
-    pub(super) inventories: &'a Inventories<'a>,
-    pub(super) workloads: &'a Workloads,
+    pub(super) stores: &'a Stores<'a>,
     pub(super) inputs: &'a Inputs<'a>,
     pub(super) guests: &'a Guests<'a>,
     pub(super) host: &'a Host<'a>,
@@ -69,12 +67,12 @@ pub(super) struct Rounds<'a> {
 impl Rounds<'_> {
     /// Realizes or removes a workload, as its rows in the slice say.
     pub(super) async fn run(&self, key: &WorkloadKey) -> Next {
-        let Some(slice) = self.ledger.slice() else {
+        let Some(slice) = self.stores.ledger.slice() else {
             return Next::Retry;
         };
         let placement = slice.placements.get(key).map(Arc::as_ref);
         let removal = slice.removals.get(key).copied();
-        if let Err(error) = self.inventories.migrate(key, placement).await {
+        if let Err(error) = self.stores.inventories.migrate(key, placement).await {
             let message = format!("cannot migrate the labels of its objects, retrying: {error}");
             if let Some(placement) = placement {
                 self.reporter.failed(key, placement, &message);
@@ -96,7 +94,7 @@ impl Rounds<'_> {
             None => removal.is_some_and(|removal| !removal.deleted && !removal.stops),
         };
         let has_old_record = slice.old_records.contains_key(key);
-        if moves_away && let Some(wait) = self.workloads.leave_answers(key, has_old_record) {
+        if moves_away && let Some(wait) = self.stores.workloads.leave_answers(key, has_old_record) {
             let pending = if has_old_record {
                 "its pods stay until external-dns has read the new records, for at most 10 minutes"
             } else {
@@ -172,14 +170,14 @@ impl Rounds<'_> {
             Ok(verified) => verified,
             Err(next) => return next,
         };
-        self.workloads.learn_rules(&verified);
-        self.workloads.learn_routes(&verified);
+        self.stores.workloads.learn_rules(&verified);
+        self.stores.workloads.learn_routes(&verified);
         Box::pin(self.gates.learn(&verified)).await;
         let tasks = tasks::of(&verified);
         let ordered = ordered_objects(&verified);
         let mut warnings = Vec::from_iter(stale_addresses(&verified));
         warnings.extend(verified.spec().uncounted_devices());
-        let own = slice.members.get(&self.sources.cluster.member);
+        let own = slice.members.get(&self.stores.cluster.member);
         if !placement.prepared && own.is_some_and(|member| member.gateway.is_some()) {
             warnings.extend(verified.spec().forwarding_warnings(slice.federation.level));
         }
@@ -188,7 +186,8 @@ impl Rounds<'_> {
         let mut built = build(verified);
         self.copies.free_the_node(&mut built).await;
         if let Some(target) = &mut copy_target {
-            self.copies.keep_barrier(&mut built, self.live, target);
+            self.copies
+                .keep_barrier(&mut built, self.stores.live, target);
         }
         let source = Box::pin(self.sources.prepare(&mut built)).await;
         let mut findings = Box::pin(self.host.apply(built)).await;
@@ -197,13 +196,12 @@ impl Rounds<'_> {
             source_due = Some(Box::pin(self.sources.finish(key, prepared, &mut findings)).await);
         }
 
-        self.workloads.learn_copy(key, copy_target);
-        if self.workloads.learn_chore(key, chore) {
+        self.stores.workloads.learn_copy(key, copy_target);
+        if self.stores.workloads.learn_chore(key, chore) {
             self.copies.chores.mark(key.clone());
         }
-        let resolves = self
-            .workloads
-            .resolve_targets(key, self.live, &self.sources.cluster.client)
+        let resolves = self.stores.workloads
+            .resolve_targets(key, self.stores.live, &self.stores.cluster.client)
             .await
             // No watch shows that a challenge has expired.
             || !self.reporter.challenges(key).is_empty();
@@ -215,9 +213,12 @@ impl Rounds<'_> {
         let may_get_stuck =
             source_due.is_none() && Box::pin(self.restarts.replace_stuck(key, &ordered)).await;
 
-        let ended = tasks::newly_ended(self.live, key, placement, &tasks);
-        for command in ended.into_iter().chain(self.workloads.attestation(key)) {
-            if !self.ledger.confirm(command).await {
+        let ended = tasks::newly_ended(self.stores.live, key, placement, &tasks);
+        for command in ended
+            .into_iter()
+            .chain(self.stores.workloads.attestation(key))
+        {
+            if !self.stores.ledger.confirm(command).await {
                 return Next::Retry;
             }
         }
@@ -256,11 +257,12 @@ impl Rounds<'_> {
     ) -> Result<Verified<'p>, Next> {
         // The stopper is stopping the workload beside this round, whatever else is wrong with it.
         let runs_single = self
+            .stores
             .inventories
             .lock()
             .get(key)
             .is_some_and(Inventory::stops_with_lease);
-        if runs_single && !self.ledger.holds_lease() {
+        if runs_single && !self.stores.ledger.holds_lease() {
             return Err(self.await_lease(key, placement));
         }
         let dereferenced = self
@@ -275,7 +277,7 @@ impl Rounds<'_> {
         {
             return Err(Next::Retry);
         }
-        if verified.stops_with_lease() && !self.ledger.holds_lease() {
+        if verified.stops_with_lease() && !self.stores.ledger.holds_lease() {
             return Err(self.await_lease(key, placement));
         }
         if let Err(refusal) = self.guests.admit(&mut verified) {
@@ -304,10 +306,11 @@ impl Rounds<'_> {
     /// Reports a placement that has stopped. The next round is due soon, because a heartbeat may be acknowledged just after the lease has ended.
     fn await_lease(&self, key: &WorkloadKey, placement: &AssignedPlacement) -> Next {
         let runs_on = self
+            .stores
             .inventories
             .lock()
             .get(key)
-            .is_some_and(|known| !self.ledger.permit_left(key, known).is_zero());
+            .is_some_and(|known| !self.stores.ledger.permit_left(key, known).is_zero());
         if !runs_on {
             self.reporter.stopped(key, placement);
         }

@@ -28,6 +28,7 @@ use super::{
     source::Sources,
     state::Workloads,
     status::Reporter,
+    stores::Stores,
     tenure::Tenures,
     trial::Trials,
 };
@@ -48,10 +49,6 @@ use crate::{
 const ROUNDS: usize = 16;
 
 /// Realizes until `stop`.
-#[allow(
-    clippy::too_many_lines,
-    reason = "it only lists the parts that each job uses"
-)]
 pub async fn run(
     cluster: &Cluster,
     uplink: &Uplink,
@@ -60,214 +57,125 @@ pub async fn run(
     metrics: RealizeMetrics,
     stop: &CancellationToken,
 ) {
-    let ledger = Ledger { uplink };
     let agenda = &Agenda::new();
-    let authors = &Authors::new(membership.clone(), uplink.clone());
     let objects = &Objects::new(cluster.client.clone());
-    let live = &Live::new(cluster.client.clone(), agenda.clone(), stop.clone());
-    let waits = &Waits::new(cluster.client.clone(), agenda.clone(), stop.clone());
-    let autoscalers = &Autoscalers::default();
-    let pods = &PodLists::default();
-    let inventories = &Inventories::new(cluster, objects);
+    let stores = Stores {
+        cluster,
+        ledger: Ledger { uplink },
+        terms,
+        authors: &Authors::new(membership.clone(), uplink.clone()),
+        agenda,
+        objects,
+        live: &Live::new(cluster.client.clone(), agenda.clone(), stop.clone()),
+        waits: &Waits::new(cluster.client.clone(), agenda.clone(), stop.clone()),
+        autoscalers: &Autoscalers::default(),
+        pods: &PodLists::default(),
+        inventories: &Inventories::new(cluster, objects),
+        workloads: &Workloads::default(),
+    };
+    run_jobs(&stores, metrics, stop).await;
+}
+
+/// Gives each job the jobs that it calls, and runs them.
+async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &CancellationToken) {
+    let (circles, reports) = (Circles::new(stores.ledger.uplink.clone()), Mutex::default());
+    let reporter = &Reporter { stores, reports };
+    let bundles = &Bundles { stores, reporter };
+    let guests = &Guests { stores, reporter };
+    let sources = &Sources { stores };
+    let tenures = &Tenures { stores };
     let namespaces = &Namespaces::default();
-    let workloads = &Workloads::default();
-
-    let inputs = &Inputs {
-        cluster,
-        ledger,
-        terms,
-        authors,
-        circles: Circles::new(uplink.clone()),
-        inventories,
-    };
-    let reporter = &Reporter {
-        cluster,
-        ledger,
-        live,
-        autoscalers,
-        pods,
-        inventories,
-        workloads,
-        reports: Mutex::default(),
-    };
-    let bundles = &Bundles {
-        ledger,
-        agenda,
-        inventories,
-        reporter,
-    };
-    let guests = &Guests {
-        cluster,
-        ledger,
-        terms,
-        objects,
-        inventories,
-        workloads,
-        reporter,
-    };
-    let sources = &Sources {
-        cluster,
-        ledger,
-        objects,
-        live,
-        workloads,
-    };
-    let tenures = &Tenures {
-        cluster,
-        ledger,
-        objects,
-        inventories,
-    };
-    let stopper = &Stopper {
-        ledger,
-        objects,
-        live,
-        sources,
-        inventories,
-        stops: Mutex::default(),
-    };
-    let remover = &Remover {
-        cluster,
-        ledger,
-        authors,
-        objects,
-        live,
-        waits,
-        inventories,
-        namespaces,
-        workloads,
-        reporter,
-        bundles,
+    let rounds = Rounds {
+        stores,
+        inputs: &Inputs { stores, circles },
         guests,
-        tenures,
-        sources,
-    };
-    let copies = &Copies {
-        cluster,
-        ledger,
-        agenda,
-        chores: Agenda::new(),
-        objects,
-        inventories,
+        host: &Host {
+            stores,
+            namespaces,
+            bundles,
+            contests: Contests::default(),
+            metrics,
+        },
+        copies: &Copies {
+            stores,
+            chores: Agenda::new(),
+            sources,
+            tenures,
+        },
         sources,
         tenures,
-        workloads,
-    };
-    let host = &Host {
-        cluster,
-        ledger,
-        objects,
-        live,
-        waits,
-        autoscalers,
-        pods,
-        inventories,
-        namespaces,
-        workloads,
-        bundles,
-        contests: Contests::default(),
-        metrics,
-    };
-    let gates = &Gates {
-        cluster,
-        ledger,
-        terms,
-        live,
-        inventories,
-        workloads,
-        reporter,
-        rounds: agenda,
-        checks: Agenda::new(),
-        http: OnceLock::new(),
-    };
-    let restarts = &Restarts {
-        cluster,
-        objects,
-        live,
-        inventories,
-        workloads,
-    };
-    let rounds = &Rounds {
-        ledger,
-        live,
-        inventories,
-        workloads,
-        inputs,
-        guests,
-        host,
-        copies,
-        sources,
-        tenures,
-        stopper,
-        gates,
-        restarts,
-        remover,
+        stopper: &Stopper {
+            stores,
+            sources,
+            stops: Mutex::default(),
+        },
+        gates: &Gates {
+            stores,
+            reporter,
+            checks: Agenda::new(),
+            http: OnceLock::new(),
+        },
+        restarts: &Restarts { stores },
+        remover: &Remover {
+            stores,
+            namespaces,
+            reporter,
+            bundles,
+            guests,
+            tenures,
+            sources,
+        },
         bundles,
         reporter,
-    };
-    let triggers = &Triggers {
-        cluster,
-        ledger,
-        terms,
-        authors,
-        inventories,
-        workloads,
-        reporter,
-    };
-    let trials = &Trials {
-        ledger,
-        inputs,
-        guests,
-        host,
-    };
-    let inspector = &Inspector {
-        cluster,
-        ledger,
-        terms,
-        authors,
-        live,
-        inventories,
-    };
-
-    let realizing = async {
-        if stop
-            .run_until_cancelled(inventories.read_all(live))
-            .await
-            .is_none()
-        {
-            return;
-        }
-        // Until the slice and the terms are known, nothing is applied, and only guests under notice are removed.
-        tokio::select! {
-            biased;
-            () = stop.cancelled() => return,
-            () = triggers.first_inputs() => {}
-            () = serve_notices(guests, triggers, stop).boxed() => return,
-        }
-        let round = |key: WorkloadKey| {
-            cluster.backlog.is(agenda.waiting_first());
-            async move { guests.with_notice(&key, Box::pin(rounds.run(&key))).await }
-        };
-        tokio::join!(
-            agenda.work(ROUNDS, stop, round),
-            stop.run_until_cancelled(triggers.follow_slice(agenda)),
-            stop.run_until_cancelled(triggers.follow_terms(agenda)),
-            stop.run_until_cancelled(triggers.follow_guests(agenda)),
-            stop.run_until_cancelled(triggers.follow_lease(agenda)),
-            stop.run_until_cancelled(triggers.follow_surroundings(agenda)),
-            stop.run_until_cancelled(trials.answer_trials()),
-            stop.run_until_cancelled(inspector.answer_inspections().boxed()),
-            stop.run_until_cancelled(autoscalers.follow(&cluster.client, live, stop)),
-            stop.run_until_cancelled(ask_about_strays(ledger, inventories)),
-            gates.check_gates(stop).boxed(),
-            stop.run_until_cancelled(copies.poll_copies().boxed()),
-            copies.do_chores(stop).boxed(),
-        );
     };
     // The objects of the readable inventories stop with the lease, also while another inventory cannot be read.
     tokio::join!(
-        stop.run_until_cancelled(stopper.keep_stopped()),
-        realizing.boxed()
+        stop.run_until_cancelled(rounds.stopper.keep_stopped()),
+        run_rounds(&rounds, stop).boxed()
+    );
+}
+
+/// Waits for the first inputs, then runs the rounds and the loops that mark workloads for them.
+async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
+    let (stores, reporter, guests) = (rounds.stores, rounds.reporter, rounds.guests);
+    let (cluster, agenda, live) = (stores.cluster, stores.agenda, stores.live);
+    let triggers = &Triggers { stores, reporter };
+    let inspector = Inspector { stores };
+    let trials = Trials {
+        stores,
+        inputs: rounds.inputs,
+        guests,
+        host: rounds.host,
+    };
+    let reading = stores.inventories.read_all(live);
+    if stop.run_until_cancelled(reading).await.is_none() {
+        return;
+    }
+    // Until the slice and the terms are known, nothing is applied, and only guests under notice are removed.
+    tokio::select! {
+        biased;
+        () = stop.cancelled() => return,
+        () = triggers.first_inputs() => {}
+        () = serve_notices(guests, triggers, stop).boxed() => return,
+    }
+    let round = |key: WorkloadKey| {
+        cluster.backlog.is(agenda.waiting_first());
+        async move { guests.with_notice(&key, Box::pin(rounds.run(&key))).await }
+    };
+    tokio::join!(
+        agenda.work(ROUNDS, stop, round),
+        stop.run_until_cancelled(triggers.follow_slice(agenda)),
+        stop.run_until_cancelled(triggers.follow_terms(agenda)),
+        stop.run_until_cancelled(triggers.follow_guests(agenda)),
+        stop.run_until_cancelled(triggers.follow_lease(agenda)),
+        stop.run_until_cancelled(triggers.follow_surroundings(agenda)),
+        stop.run_until_cancelled(trials.answer_trials()),
+        stop.run_until_cancelled(inspector.answer_inspections().boxed()),
+        stop.run_until_cancelled(stores.autoscalers.follow(&cluster.client, live, stop)),
+        stop.run_until_cancelled(ask_about_strays(stores.ledger, stores.inventories)),
+        rounds.gates.check_gates(stop).boxed(),
+        stop.run_until_cancelled(rounds.copies.poll_copies().boxed()),
+        rounds.copies.do_chores(stop).boxed(),
     );
 }
 

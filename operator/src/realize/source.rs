@@ -32,6 +32,7 @@ use super::{
     },
     state::Workloads,
     status::findings::Findings,
+    stores::Stores,
 };
 use crate::cluster::{CallError, Cluster, allows_sources};
 
@@ -47,11 +48,7 @@ const PASSIVE_KINDS: [&str; 4] = [
 const CHECK_EVERY: Duration = Duration::from_secs(10);
 
 pub(super) struct Sources<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ledger: Ledger<'a>,
-    pub(super) objects: &'a Objects,
-    pub(super) live: &'a Live,
-    pub(super) workloads: &'a Workloads,
+    pub(super) stores: &'a Stores<'a>,
 }
 
 /// The state of a source before the round's objects are applied.
@@ -66,7 +63,7 @@ impl Sources<'_> {
     pub(super) async fn prepare(&self, built: &mut Built<'_>) -> Option<Prepared> {
         let verified = &built.verified;
         let (key, spec) = (verified.key(), verified.spec());
-        if !spec.has_source_in(&self.cluster.member) || verified.is_guest() {
+        if !spec.has_source_in(&self.stores.cluster.member) || verified.is_guest() {
             return None;
         }
         let namespace = verified.consent().namespace.clone();
@@ -128,7 +125,7 @@ impl Sources<'_> {
             .as_array()
             .cloned()
             .unwrap_or_default();
-        let claims = claims::list(self.objects, &mover.id.namespace)
+        let claims = claims::list(self.stores.objects, &mover.id.namespace)
             .await?
             .into_iter();
         let mut deleted = claims.filter_map(|claim| claim.deletion_timestamp.and(claim.name));
@@ -138,11 +135,13 @@ impl Sources<'_> {
                 .any(|volume| volume["persistentVolumeClaim"]["claimName"] == *name)
         });
         let runs = self
+            .stores
             .live
             .get(&mover.id)
             .is_some_and(|live| live["spec"]["replicas"] != 0);
         if runs && (deleted.is_some() || cause.is_some() && !serves) {
-            self.objects
+            self.stores
+                .objects
                 .merge(&mover.id, &mover.version, &json!({"spec": {"replicas": 0}}))
                 .await?;
         }
@@ -156,23 +155,28 @@ impl Sources<'_> {
         built: &mut Built<'_>,
     ) -> Result<Option<String>, CallError> {
         let namespace = &observed.namespace;
-        if !allows_sources(&self.cluster.client, namespace).await? {
+        if !allows_sources(&self.stores.cluster.client, namespace).await? {
             return Ok(Some(format!(
                 "the label `{SOURCE_LABEL}=allowed` on namespace '{namespace}'"
             )));
         }
-        self.live.sources.lock().insert(key.clone());
+        self.stores.live.sources.lock().insert(key.clone());
         for (id, version) in observed
             .objects
             .iter()
-            .filter(|(id, _)| !self.live.is_of(id, key))
+            .filter(|(id, _)| !self.stores.live.is_of(id, key))
         {
             self.label(key, id, version).await?;
         }
         let Some(holder) = self.holder(key, observed) else {
             return Ok(None);
         };
-        bind(&self.objects.bindings, self.cluster, namespace).await?;
+        bind(
+            &self.stores.objects.bindings,
+            self.stores.cluster,
+            namespace,
+        )
+        .await?;
         self.place_mover(&holder, built).await?;
         if observed.runs {
             holder.test().await
@@ -187,13 +191,13 @@ impl Sources<'_> {
         id: &ObjectId,
         version: &str,
     ) -> Result<(), CallError> {
-        let Some(found) = self.objects.get(id, version).await? else {
+        let Some(found) = self.stores.objects.get(id, version).await? else {
             return Ok(());
         };
         match found.labels().get(names::WORKLOAD_LABEL) {
             None => {
                 let labels = json!({"metadata": {"labels": marks::labels(key)}});
-                self.objects.merge(id, version, &labels).await?;
+                self.stores.objects.merge(id, version, &labels).await?;
             }
             Some(label) if *label == key.id() => {}
             Some(_) => {
@@ -201,7 +205,8 @@ impl Sources<'_> {
                 return Err(CallError::Refused { code: 409, message });
             }
         }
-        self.live
+        self.stores
+            .live
             .put(id, key, &light(typed(&id.group_kind(), version, &found)));
         Ok(())
     }
@@ -220,10 +225,10 @@ impl Sources<'_> {
         else {
             return Ok(());
         };
-        let running = self.live.get(&mover.id).unwrap_or_default();
+        let running = self.stores.live.get(&mover.id).unwrap_or_default();
         let before = &running["spec"]["template"]["spec"]["affinity"]["nodeAffinity"];
         let movers = ListParams::default().labels(&format!("{DATA_LABEL}={}", holder.key.id()));
-        let movers = self.objects.pods(holder.namespace, &movers).await?;
+        let movers = self.stores.objects.pods(holder.namespace, &movers).await?;
         let mut pods = holder.pods().await?;
         pods.retain(|pod| {
             pod["metadata"]["deletionTimestamp"].is_null() && holder.hold.is_mounted_by(pod)
@@ -242,7 +247,7 @@ impl Sources<'_> {
             None => before.clone(),
         };
         if wanted != *before {
-            self.workloads.with(holder.key, |state| {
+            self.stores.workloads.with(holder.key, |state| {
                 state.record.as_mut()?.objects.remove(&mover.id)
             });
         }
@@ -262,7 +267,7 @@ impl Sources<'_> {
             observed,
             mut pending,
         } = prepared;
-        let may_run = observed.runs && self.ledger.holds_lease();
+        let may_run = observed.runs && self.stores.ledger.holds_lease();
         if let Some(holder) = self
             .holder(key, &observed)
             .filter(|_| may_run && matches!(pending, Ok(None)))
@@ -322,21 +327,21 @@ impl Sources<'_> {
         }
         let unlabel = json!({"metadata": {"labels": BTreeMap::from(LABELS.map(|label| (label, Value::Null)))}});
         for (id, version) in &observed.objects {
-            let found = self.objects.get(id, version).await?;
+            let found = self.stores.objects.get(id, version).await?;
             if found
                 .is_some_and(|found| found.labels().get(names::WORKLOAD_LABEL) == Some(&key.id()))
             {
-                self.objects.merge(id, version, &unlabel).await?;
+                self.stores.objects.merge(id, version, &unlabel).await?;
             }
         }
-        self.live.sources.lock().remove(key);
+        self.stores.live.sources.lock().remove(key);
         Ok(None)
     }
 
     fn holder<'a>(&'a self, key: &'a WorkloadKey, observed: &'a Observed) -> Option<Holder<'a>> {
         Some(Holder {
-            cluster: self.cluster,
-            objects: self.objects,
+            cluster: self.stores.cluster,
+            objects: self.stores.objects,
             key,
             namespace: &observed.namespace,
             hold: observed.hold.as_ref()?,

@@ -31,17 +31,12 @@ use super::{
         autoscalers::Autoscalers, inventories::Inventories, live::Live, pod_lists::PodLists,
     },
     state::{Workloads, copy::start::Pods},
+    stores::Stores,
 };
 use crate::{cluster::Cluster, replicate::witness::OwnMember as _};
 
 pub(super) struct Reporter<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ledger: Ledger<'a>,
-    pub(super) live: &'a Live,
-    pub(super) autoscalers: &'a Autoscalers,
-    pub(super) pods: &'a PodLists,
-    pub(super) inventories: &'a Inventories<'a>,
-    pub(super) workloads: &'a Workloads,
+    pub(super) stores: &'a Stores<'a>,
     /// The reports that the uplink has.
     pub(super) reports: Mutex<Reports>,
 }
@@ -61,14 +56,14 @@ impl Reporter<'_> {
             health = self.assess_with(key, placement, &self.slow_starters(key).await);
         }
         let is_ready = health.phase == PlacementPhase::Ready && findings.is_empty();
-        self.workloads.note_readiness(key, is_ready);
+        self.stores.workloads.note_readiness(key, is_ready);
         let pods = if findings.has_refusals() {
             PodCheck::default()
         } else {
             self.check_pods(key, is_ready).await
         };
         health.is_failing = pods.condition == Pods::Failing;
-        self.workloads.note_start(
+        self.stores.workloads.note_start(
             key,
             if is_ready {
                 Pods::Ready
@@ -91,8 +86,9 @@ impl Reporter<'_> {
 
     /// Reports a refusal, and the notice of a guest.
     pub(super) fn refused(&self, key: &WorkloadKey, placement: &AssignedPlacement, why: &str) {
-        self.workloads.learn_copy(key, None);
+        self.stores.workloads.learn_copy(key, None);
         let stay = self
+            .stores
             .inventories
             .lock()
             .get(key)
@@ -126,13 +122,14 @@ impl Reporter<'_> {
         let surroundings = Surroundings {
             rollout,
             is_withdrawn,
-            unreachable: self.cluster.unreachable.borrow().get(key).cloned(),
-            unwritable: self.workloads.why_unwritable(key, health.epoch),
-            copy: self.workloads.copy_report(key, health.epoch),
+            unreachable: self.stores.cluster.unreachable.borrow().get(key).cloned(),
+            unwritable: self.stores.workloads.why_unwritable(key, health.epoch),
+            copy: self.stores.workloads.copy_report(key, health.epoch),
             host_names: self.host_names(key),
         };
         let mut report = report::build(key, health, outcome, surroundings);
         report.uncaptured = self
+            .stores
             .cluster
             .uncaptured
             .borrow()
@@ -155,7 +152,7 @@ impl Reporter<'_> {
             warn!(workload = %key, message = report.message, "placement failed");
         }
         reports.placements.insert(key.clone(), report.into());
-        self.ledger.uplink.report(reports.clone());
+        self.stores.ledger.uplink.report(reports.clone());
     }
 
     /// The report about the workload's revision, and whether traffic has to stay away from this host.
@@ -164,7 +161,7 @@ impl Reporter<'_> {
         key: &WorkloadKey,
         is_ready: bool,
     ) -> (Option<Box<RevisionReport>>, bool) {
-        let noted = self.workloads.with(key, |state| {
+        let noted = self.stores.workloads.with(key, |state| {
             let revision = state.revision.as_mut()?;
             Some((
                 Box::new(revision.note_readiness(is_ready)),
@@ -173,7 +170,7 @@ impl Reporter<'_> {
         });
         let (report, is_withdrawn) = noted.unzip();
         let is_withdrawn = is_withdrawn == Some(true);
-        self.cluster.withdrawn.send_if_modified(|all| {
+        self.stores.cluster.withdrawn.send_if_modified(|all| {
             if is_withdrawn {
                 all.insert(key.clone())
             } else {
@@ -189,21 +186,27 @@ impl Reporter<'_> {
     }
 
     pub(super) fn challenges(&self, key: &WorkloadKey) -> Challenges {
-        self.workloads
-            .challenges(key, self.live, self.cluster.clock.now_ms())
+        self.stores
+            .workloads
+            .challenges(key, self.stores.live, self.stores.cluster.clock.now_ms())
     }
 
     fn host_names(&self, key: &WorkloadKey) -> Option<HostNames> {
-        let targets = self
-            .workloads
-            .targets(key, self.live, &self.cluster.public_addresses)?;
+        let targets = self.stores.workloads.targets(
+            key,
+            self.stores.live,
+            &self.stores.cluster.public_addresses,
+        )?;
         let challenges = self.challenges(key);
         if targets.is_empty() && challenges.is_empty() {
             return None;
         }
-        let slice = self.ledger.slice()?;
-        let own_key = slice.members.get(&self.cluster.member).map(|row| row.key);
-        let ring = self.ledger.uplink.ring();
+        let slice = self.stores.ledger.slice()?;
+        let own_key = slice
+            .members
+            .get(&self.stores.cluster.member)
+            .map(|row| row.key);
+        let ring = self.stores.ledger.uplink.ring();
         let signer = ring.known(|public| own_key == Some(*public)).clone();
         Some(HostNames {
             targets,
@@ -215,7 +218,7 @@ impl Reporter<'_> {
 
     /// The warnings about claims that existed when the workload started here.
     fn old_claims(&self, key: &WorkloadKey) -> Vec<String> {
-        let inventories = self.inventories.lock();
+        let inventories = self.stores.inventories.lock();
         let claims = inventories
             .get(key)
             .into_iter()
@@ -225,7 +228,7 @@ impl Reporter<'_> {
 
     /// The phase of a placement; `None` until its newest decision is reported.
     pub(super) fn current_phase(&self, key: &WorkloadKey) -> Option<PlacementPhase> {
-        let placement = self.ledger.slice()?.placements.get(key)?.clone();
+        let placement = self.stores.ledger.slice()?.placements.get(key)?.clone();
         let report = self.reports.lock().placements.get(key)?.clone();
         report
             .is_about(placement.epoch, placement.generation)
@@ -245,15 +248,17 @@ impl Reporter<'_> {
         let before = reports.placements.len();
         for key in keys.filter(|key| !is_here(key)) {
             reports.placements.remove(key);
-            self.workloads.forget(key);
-            self.cluster
+            self.stores.workloads.forget(key);
+            self.stores
+                .cluster
                 .withdrawn
                 .send_if_modified(|all| all.remove(key));
         }
         if reports.placements.len() != before {
-            self.live
+            self.stores
+                .live
                 .forget_gone(|key| slice.placements.contains_key(key));
-            self.ledger.uplink.report(reports.clone());
+            self.stores.ledger.uplink.report(reports.clone());
         }
     }
 }

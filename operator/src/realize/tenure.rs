@@ -17,20 +17,13 @@ use kube::{Api, api::ListParams};
 use tokio::time::Instant;
 
 use super::{
-    ledger::Ledger,
-    objects::{
-        Objects,
-        inventories::Inventories,
-        inventory::{self, Inventory, Permit},
-    },
+    objects::inventory::{self, Inventory, Permit},
+    stores::Stores,
 };
-use crate::cluster::{CallError, Cluster};
+use crate::cluster::CallError;
 
 pub(super) struct Tenures<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ledger: Ledger<'a>,
-    pub(super) objects: &'a Objects,
-    pub(super) inventories: &'a Inventories<'a>,
+    pub(super) stores: &'a Stores<'a>,
 }
 
 /// The running fences of a workload.
@@ -47,7 +40,7 @@ pub(super) struct Roll {
 
 impl Tenures<'_> {
     fn permit(&self, key: &WorkloadKey) -> Option<Box<Permit>> {
-        self.inventories.lock().get(key)?.permit.clone()
+        self.stores.inventories.lock().get(key)?.permit.clone()
     }
 
     /// The time for which a promise to a former host forbids the start.
@@ -57,18 +50,22 @@ impl Tenures<'_> {
         placement: &AssignedPlacement,
     ) -> Result<Duration, CallError> {
         let own = placement.orders.tenure.as_ref().filter(|orders| {
-            orders.tenure.host == self.cluster.member && !orders.tenure.predecessors.is_empty()
+            orders.tenure.host == self.stores.cluster.member
+                && !orders.tenure.predecessors.is_empty()
         });
         let stored = self.permit(key).and_then(|permit| permit.terms);
         let has_started = stored.is_some_and(|(epoch, _)| epoch >= placement.epoch);
         let Some(orders) = own.filter(|_| !has_started && !is_on(Mutation::KeepPromise)) else {
             return Ok(Duration::ZERO);
         };
-        let (promised, read_at) = (&self.ledger.uplink.permits().promised, Instant::now());
+        let (promised, read_at) = (
+            &self.stores.ledger.uplink.permits().promised,
+            Instant::now(),
+        );
         promised
             .read(&Api::namespaced(
-                self.cluster.client.clone(),
-                &self.cluster.namespace,
+                self.stores.cluster.client.clone(),
+                &self.stores.cluster.namespace,
             ))
             .await?;
         let silent_for = orders
@@ -89,7 +86,7 @@ impl Tenures<'_> {
         key: &WorkloadKey,
         placement: &AssignedPlacement,
     ) -> Result<(), CallError> {
-        let changed = self.inventories.lock().get(key).and_then(|known| {
+        let changed = self.stores.inventories.lock().get(key).and_then(|known| {
             let permit = permit_of(placement, known);
             (permit != known.permit).then(|| Inventory {
                 permit,
@@ -97,8 +94,8 @@ impl Tenures<'_> {
             })
         });
         if let Some(changed) = changed {
-            inventory::write(self.cluster, key, &changed).await?;
-            self.inventories.lock().insert(key.clone(), changed);
+            inventory::write(self.stores.cluster, key, &changed).await?;
+            self.stores.inventories.lock().insert(key.clone(), changed);
         }
         Ok(())
     }
@@ -135,7 +132,7 @@ impl Tenures<'_> {
             epoch: orders.tenure.epoch,
         };
         // The ledger ignores a lost host, so only the next slice ends the attempts.
-        self.ledger.confirm(command).await;
+        self.stores.ledger.confirm(command).await;
         Ok(false)
     }
 
@@ -148,7 +145,8 @@ impl Tenures<'_> {
         let namespace = self.permit(key).and_then(|permit| permit.fenced_in);
         let pods = match namespace {
             Some(namespace) => {
-                self.objects
+                self.stores
+                    .objects
                     .pods(&namespace, &ListParams::default())
                     .await?
             }
@@ -167,6 +165,7 @@ impl Tenures<'_> {
             .flatten()
             .collect();
         let (waited, is_complete) = self
+            .stores
             .ledger
             .uplink
             .permits()

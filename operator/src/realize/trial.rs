@@ -13,14 +13,14 @@ use super::{
     },
     guests::Guests,
     inputs::Inputs,
-    ledger::Ledger,
+    stores::Stores,
 };
 
 /// How long a trial may take; the leader waits a little longer.
 const WITHIN: Duration = Duration::from_secs(15);
 
 pub(super) struct Trials<'a> {
-    pub(super) ledger: Ledger<'a>,
+    pub(super) stores: &'a Stores<'a>,
     pub(super) inputs: &'a Inputs<'a>,
     pub(super) guests: &'a Guests<'a>,
     pub(super) host: &'a Host<'a>,
@@ -30,14 +30,14 @@ impl Trials<'_> {
     /// Answers one trial at a time. Runs until it is dropped.
     pub(super) async fn answer_trials(&self) {
         loop {
-            let asked = self.ledger.uplink.next_trial().await;
+            let asked = self.stores.ledger.uplink.next_trial().await;
             let tried = timeout(WITHIN, Box::pin(self.try_out(&asked.trial))).await;
             let tried = tried.unwrap_or_else(|_| {
                 let within = WITHIN.as_secs();
                 Err(format!("its API server timed out after {within} s"))
             });
             let tried = tried.unwrap_or_else(Tried::refused);
-            self.ledger.uplink.tried(&asked, tried).await;
+            self.stores.ledger.uplink.tried(&asked, tried).await;
         }
     }
 
@@ -48,6 +48,7 @@ impl Trials<'_> {
             placement,
         } = trial;
         let slice = self
+            .stores
             .ledger
             .slice()
             .ok_or("it has not joined a federation yet")?;

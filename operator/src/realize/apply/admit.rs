@@ -56,7 +56,7 @@ impl Round<'_> {
 
     /// Checks that this host serves the object's kind and that the workload may bring it. Takes the namespace off a cluster-scoped object.
     pub(super) async fn screen(&self, built: &mut BuiltObject) -> Result<(), CallError> {
-        let objects = self.host.objects;
+        let objects = self.stores.objects;
         let kind = objects.kind(&built.id.group_kind(), &built.version).await?;
         if !kind.namespaced && self.verified.is_guest() {
             let message = "a guest must not place a cluster-scoped object".to_owned();
@@ -88,7 +88,7 @@ impl Round<'_> {
                 .map_or_else(ScalePath::default, |count| count.path.clone()),
         };
         let is_there = self.record.objects.contains_key(&built.id)
-            || self.host.live.is_of(&built.id, self.key());
+            || self.stores.live.is_of(&built.id, self.key());
         if let Some(known) = self.inventory.objects.get_mut(&built.id) {
             *known = entry(known.made);
             // Since it was entered somebody else may have made it: it waits for its wave.
@@ -96,7 +96,7 @@ impl Round<'_> {
                 return;
             }
         }
-        let Ok(found) = self.host.objects.get(&built.id, &built.version).await else {
+        let Ok(found) = self.stores.objects.get(&built.id, &built.version).await else {
             return;
         };
         let was_made = self.inventory.objects.remove(&built.id).is_some();
@@ -118,7 +118,7 @@ impl Round<'_> {
                     return;
                 }
                 owner if self.stands_for_reference(built, &found, owner.as_ref()) => {
-                    let here = self.host.cluster.member.as_str();
+                    let here = self.stores.cluster.member.as_str();
                     self.findings.lingering.extend(difference(
                         &built.id,
                         &built.object,
@@ -173,11 +173,11 @@ impl Round<'_> {
     /// The workload that an object belongs to. An adopted object that its workload has left for good belongs to no workload.
     fn owner_of(&self, found: &DynamicObject) -> Option<WorkloadKey> {
         let owner = workload_of(&found.metadata)?;
-        let slice = self.host.ledger.slice();
+        let slice = self.stores.ledger.slice();
         let has_row = slice.is_some_and(|slice| {
             slice.placements.contains_key(&owner) || slice.removals.contains_key(&owner)
         });
-        let is_known = has_row || self.host.inventories.lock().contains_key(&owner);
+        let is_known = has_row || self.stores.inventories.lock().contains_key(&owner);
         let is_left = is_adopted(found) && !is_known && owner != *self.key();
         (!is_left).then_some(owner)
     }
@@ -228,7 +228,7 @@ impl Round<'_> {
     async fn prepare(&mut self) -> Result<(), (String, CallError)> {
         let namespaces = self.host.namespaces;
         let _kept = namespaces.keep().await;
-        let client = &self.host.cluster.client;
+        let client = &self.stores.cluster.client;
         let consent = self.verified.consent();
         let subject = || format!("Namespace '{}'", consent.namespace);
         let ours = namespaces.check(client, consent).await;
@@ -239,7 +239,7 @@ impl Round<'_> {
         self.write_inventory().await?;
         namespaces
             .make(
-                self.host.cluster,
+                self.stores.cluster,
                 self.verified,
                 ours,
                 self.guest_has_fences(),
@@ -253,7 +253,7 @@ impl Round<'_> {
         if !self.verified.is_guest() {
             return false;
         }
-        let (key, slice) = (self.key(), self.host.ledger.slice());
+        let (key, slice) = (self.key(), self.stores.ledger.slice());
         let placements = slice.iter().flat_map(|slice| &slice.placements);
         // Searching the text is far cheaper than parsing it.
         let mut commands = placements
@@ -268,11 +268,11 @@ impl Round<'_> {
     /// Writes the inventory. This process knows it before the API server does, so that it can stop the objects that it is about to apply.
     pub(super) async fn write_inventory(&self) -> Result<(), (String, CallError)> {
         let known = self.inventory.clone();
-        self.host
+        self.stores
             .inventories
             .lock()
             .insert(self.key().clone(), known);
-        let written = inventory::write(self.host.cluster, self.key(), &self.inventory).await;
+        let written = inventory::write(self.stores.cluster, self.key(), &self.inventory).await;
         written.map_err(|error| ("inventory".to_owned(), error))
     }
 
@@ -286,7 +286,7 @@ impl Round<'_> {
         if self.inventory.objects.contains_key(&built.id) {
             return self.write_inventory().await.map_err(|(_, error)| error);
         }
-        let found = self.host.objects.get(&built.id, &built.version).await?;
+        let found = self.stores.objects.get(&built.id, &built.version).await?;
         Err(self.foreign(&built.id, found.as_ref()))
     }
 

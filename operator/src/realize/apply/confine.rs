@@ -36,14 +36,14 @@ impl Round<'_> {
     pub(super) async fn allows_cluster_scoped(&self) -> Result<bool, CallError> {
         let name = &self.verified.consent().namespace;
         Ok(!self.verified.is_guest()
-            && (self.host.cluster.isolation.lists(name)
+            && (self.stores.cluster.isolation.lists(name)
                 || isolation::allows_cluster_scoped(self.current_namespace().await?.labels())))
     }
 
     /// The workload's Namespace, read at most once per round; empty if it does not exist.
     async fn current_namespace(&self) -> Result<&Namespace, CallError> {
         let read = || async {
-            let api: Api<Namespace> = Api::all(self.host.cluster.client.clone());
+            let api: Api<Namespace> = Api::all(self.stores.cluster.client.clone());
             let found = optional(api.get(&self.verified.consent().namespace)).await?;
             Ok(Box::new(found.unwrap_or_default()))
         };

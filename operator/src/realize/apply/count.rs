@@ -41,7 +41,7 @@ impl Round<'_> {
         let Some(count) = &built.count else {
             return Ok(());
         };
-        let Some(live) = self.host.live.get(&built.id) else {
+        let Some(live) = self.stores.live.get(&built.id) else {
             return Ok(());
         };
         let is_right = count
@@ -61,7 +61,7 @@ impl Round<'_> {
         {
             return Ok(());
         }
-        self.host
+        self.stores
             .objects
             .scale(&built.id, &built.version, count)
             .await
@@ -73,7 +73,7 @@ impl Round<'_> {
                 && scaled_by(live, &count.path).is_none();
             (built.autoscaled && !is_stopped)
                 || self
-                    .host
+                    .stores
                     .autoscalers
                     .manager_of(&built.id, live, &count.path)
                     .is_some()

@@ -40,7 +40,7 @@ impl Host<'_> {
         } = built;
         let usable = self
             .namespaces
-            .check(&self.cluster.client, verified.consent())
+            .check(&self.stores.cluster.client, verified.consent())
             .await;
         usable.map_err(|error| format!("Namespace '{}': {error}", verified.consent().namespace))?;
         let inventory = verified.take_inventory();
@@ -90,7 +90,7 @@ impl Round<'_> {
         if built.shared {
             return Ok((Value::Null, Value::Null));
         }
-        let found = self.host.objects.get(&built.id, &built.version).await?;
+        let found = self.stores.objects.get(&built.id, &built.version).await?;
         if !self.inventory.objects.contains_key(&built.id) {
             return Err(self.foreign(&built.id, found.as_ref()));
         }
@@ -134,7 +134,7 @@ impl Round<'_> {
 
     /// The effect on an object that the placement does not contain any more; `None` if the object is gone, or would stay.
     async fn removal(&self, id: &ObjectId, version: &str) -> Option<Effect> {
-        let (objects, key) = (self.host.objects, self.key());
+        let (objects, key) = (self.stores.objects, self.key());
         let found = objects.get(id, version).await.ok()??;
         // An inventory also names objects that were never applied, and somebody else may have taken the name since.
         if workload_of(&found.metadata).as_ref() != Some(key) {
@@ -143,7 +143,11 @@ impl Round<'_> {
         let is_used = matches!(users_of(objects, key, id, &found).await, Ok(Some(_)));
         if is_used
             || retention(&found, Departure::Pruned).is_some()
-            || !self.host.ledger.heirs(key, &[id.clone()].into()).is_empty()
+            || !self
+                .stores
+                .ledger
+                .heirs(key, &[id.clone()].into())
+                .is_empty()
         {
             return None;
         }

@@ -27,14 +27,14 @@ impl Round<'_> {
         if !is_fenced && !may_have_guard && !is_database {
             return Ok(());
         }
-        let objects = self.host.objects;
+        let objects = self.stores.objects;
         // Not from the watch: just after an upgrade that has listed nothing yet.
         let found = objects.get(&built.id, &built.version).await?;
         let live = serde_json::to_value(found).unwrap_or_default();
         if let Some(kept) = with_running_database_fence(
             &built.object,
             &live,
-            self.host.cluster.clock.now().0.as_second(),
+            self.stores.cluster.clock.now().0.as_second(),
         ) {
             built.object = kept;
         }

@@ -59,7 +59,7 @@ impl Round<'_> {
     /// `error` with the other managers whose fields make a valid manifest invalid, if there are any. Server-side apply merges their list
     /// items and fields with the manifest, and sees no conflict.
     async fn clash(&self, built: &BuiltObject, error: &CallError) -> Option<CallError> {
-        let found = match self.host.objects.get(&built.id, &built.version).await {
+        let found = match self.stores.objects.get(&built.id, &built.version).await {
             Ok(found) => serde_json::to_value(found).ok()?,
             Err(unread) => return unread.is_transient().then_some(unread),
         };
@@ -99,7 +99,7 @@ impl Round<'_> {
 
     /// Deletes an object, but not its claims. When it is gone, the next round makes it again.
     pub(super) async fn recreate(&mut self, id: &ObjectId, version: &str) -> Result<(), CallError> {
-        let objects = self.host.objects;
+        let objects = self.stores.objects;
         if let Some(found) = objects.get(id, version).await?
             && found.metadata.deletion_timestamp.is_none()
             && claims::release(objects, id, version, &found).await?

@@ -27,7 +27,7 @@ impl Round<'_> {
             .iter_mut()
             .filter(|built| built.id.group_kind().is_any_job())
         {
-            let live = self.host.live.get(&built.id);
+            let live = self.stores.live.get(&built.id);
             if is_under_kueue(&built.object) || live.as_ref().is_some_and(is_under_kueue) {
                 self.record.under_kueue.insert(built.id.clone());
             }
@@ -57,10 +57,10 @@ impl Round<'_> {
             return Ok(false);
         }
         // The watch has listed nothing just after a start of the operator.
-        let found = match self.host.live.get(id) {
+        let found = match self.stores.live.get(id) {
             Some(live) => Some(live),
             None => self
-                .host
+                .stores
                 .objects
                 .get(id, version)
                 .await?
@@ -72,7 +72,7 @@ impl Round<'_> {
             None if is_known => {
                 let consent = self.verified.consent();
                 if let Some(queue) = &consent.limits.queue {
-                    kueue::open_guest_queue(&self.host.cluster.client, &consent.namespace, queue)
+                    kueue::open_guest_queue(&self.stores.cluster.client, &consent.namespace, queue)
                         .await?;
                 }
                 Ok(false)
@@ -112,7 +112,7 @@ impl Round<'_> {
             return Ok(false);
         }
         if found["metadata"]["annotations"][names::MANIFEST_ANNOTATION] == json!(built.task) {
-            self.host.live.put(&built.id, self.key(), found);
+            self.stores.live.put(&built.id, self.key(), found);
             self.record
                 .objects
                 .insert(built.id.clone(), fingerprint(found));

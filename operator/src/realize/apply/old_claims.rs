@@ -18,13 +18,13 @@ impl Round<'_> {
     pub(super) fn has_returned(&self) -> bool {
         let key = self.key();
         let applied = self
-            .host
+            .stores
             .inventories
             .lock()
             .get(key)
             .map(|known| known.epoch);
         applied.is_some_and(|epoch| {
-            let last = self.host.workloads.record(key);
+            let last = self.stores.workloads.record(key);
             Record::is_return(last.as_ref(), epoch, self.verified.placement())
         })
     }
@@ -61,7 +61,7 @@ impl Round<'_> {
         if starting.is_empty() || self.verified.spec().data.is_some() {
             return;
         }
-        let Ok(claims) = list(self.host.objects, &self.verified.consent().namespace).await else {
+        let Ok(claims) = list(self.stores.objects, &self.verified.consent().namespace).await else {
             // The next round looks again.
             self.inventory
                 .elsewhere

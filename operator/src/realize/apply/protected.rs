@@ -50,11 +50,11 @@ impl Round<'_> {
     ) -> Result<Option<DynamicObject>, CallError> {
         if is_adoptable_without_consent(&id.group_kind())
             || id.is("", "Namespace")
-            || self.host.live.is_of(id, self.key())
+            || self.stores.live.is_of(id, self.key())
         {
             return Ok(None);
         }
-        let found = self.host.objects.get(id, version).await?;
+        let found = self.stores.objects.get(id, version).await?;
         Ok(found.filter(|object| {
             let is_own = workload_of(&object.metadata)
                 .map_or_else(|| was_applied(object), |key| key == *self.key());

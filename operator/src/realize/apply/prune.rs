@@ -49,13 +49,13 @@ impl Round<'_> {
             });
         // A task that has ended stays until the ledger knows that.
         moved.retain(|id| {
-            self.host.live.end(id).is_none_or(|(_, ended)| {
+            self.stores.live.end(id).is_none_or(|(_, ended)| {
                 self.verified
                     .manifests()
                     .all(|(_, written)| written.digest() != ended)
             })
         });
-        let heirs = self.host.ledger.heirs(self.key(), &inherited);
+        let heirs = self.stores.ledger.heirs(self.key(), &inherited);
         inherited.retain(|id| heirs.contains_key(&id.manifest()));
         let pending = self
             .remove_and_record(&moved, self.terms(Departure::Moved))
@@ -90,7 +90,7 @@ impl Round<'_> {
         // A missing object may be the successor of a leftover.
         let is_missing = |built: &BuiltObject| {
             !is_applied
-                && !self.host.live.is_of(&built.id, self.key())
+                && !self.stores.live.is_of(&built.id, self.key())
                 && (built.id.group_kind().has_pods() || built.id.group_kind().is_pruned_at_once())
         };
         if leftovers.is_empty() || objects.iter().any(is_missing) {
@@ -114,7 +114,7 @@ impl Round<'_> {
             }
         }
         let terms = Terms {
-            heirs: self.host.ledger.heirs(self.key(), &due),
+            heirs: self.stores.ledger.heirs(self.key(), &due),
             ..self.terms(Departure::Pruned)
         };
         if let Some(pending) = self.remove_and_record(&due, terms).await {
@@ -123,13 +123,13 @@ impl Round<'_> {
     }
 
     fn unready_successor(&self, objects: &[BuiltObject]) -> Option<String> {
-        let rules = self.host.workloads.rules(self.key());
+        let rules = self.stores.workloads.rules(self.key());
         let mut running = objects.iter().filter(|built| {
             built.task.is_none()
                 && (built.id.group_kind().has_pods() || built.id.group_kind().is_custom())
         });
         let unready = running.find(|built| {
-            self.host
+            self.stores
                 .live
                 .get(&built.id)
                 .is_none_or(|live| rules.assess(&live) != Health::Ready)
@@ -139,7 +139,7 @@ impl Round<'_> {
 
     /// The event that a leftover waits for; `None` if it can go.
     async fn why_needed(&self, id: &ObjectId, unready: Option<&str>) -> Option<String> {
-        let live = self.host.live.get(id);
+        let live = self.stores.live.get(id);
         let runs = self.inventory.objects.get(id)?.stop.is_some() || id.group_kind().has_pods();
         let used: BTreeSet<_> = self
             .verified
@@ -165,7 +165,7 @@ impl Round<'_> {
                 || self.verified.is_idle()
                 || shares_claim
                 || has_host_ports);
-        if must_stop || id.group_kind().is_pruned_at_once() || self.host.live.is_gone(id) {
+        if must_stop || id.group_kind().is_pruned_at_once() || self.stores.live.is_gone(id) {
             return None;
         }
         if unready.is_some()
@@ -175,9 +175,9 @@ impl Round<'_> {
             return unready.map(str::to_owned);
         }
         match self
-            .host
+            .stores
             .pods
-            .of(&self.host.objects.client, &id.namespace)
+            .of(&self.stores.objects.client, &id.namespace)
             .await
         {
             Some(pods) => pods
@@ -248,9 +248,9 @@ impl Round<'_> {
         ids: &BTreeSet<ObjectId>,
         terms: Terms,
     ) -> Option<String> {
-        self.host.live.forget_ended(ids);
+        self.stores.live.forget_ended(ids);
         match remove(
-            self.host.objects,
+            self.stores.objects,
             self.verified.key(),
             &terms,
             &mut self.inventory,

@@ -17,7 +17,7 @@ impl Round<'_> {
     pub(super) fn note_schedules(&mut self, objects: &[BuiltObject]) {
         let (is_standby, has_returned) = (self.verified.placement().prepared, self.has_returned());
         for built in objects.iter().filter(|built| is_cron_job(&built.id)) {
-            let live = self.host.live.get(&built.id);
+            let live = self.stores.live.get(&built.id);
             let is_suspended = live.is_some_and(|live| live["spec"]["suspend"] == true);
             if is_standby || (has_returned && is_suspended) {
                 self.inventory.elsewhere.insert(built.id.clone());
@@ -31,7 +31,7 @@ impl Round<'_> {
         if self.verified.placement().prepared || !has_stale_schedule(&self.inventory, id) {
             return Ok(false);
         }
-        let found = self.host.objects.get(id, version).await?;
+        let found = self.stores.objects.get(id, version).await?;
         if found.is_some_and(|found| workload_of(&found.metadata).as_ref() == Some(self.key())) {
             self.recreate(id, version).await?;
             return Ok(true);

@@ -41,7 +41,7 @@ impl Round<'_> {
         object: &Value,
         how: Write<'_>,
     ) -> Result<Value, CallError> {
-        let objects = self.host.objects;
+        let objects = self.stores.objects;
         let Some(role) = self.role_for(id).await? else {
             return objects
                 .write(id, version, object, how, Actor::Operator)
@@ -79,7 +79,7 @@ impl Round<'_> {
 
     /// The `ClusterRole` that limits the writes of an object; `None` if the operator's own rights do.
     async fn role_for(&self, id: &ObjectId) -> Result<Option<&str>, CallError> {
-        let role = self.host.cluster.isolation.workload_role.as_deref();
+        let role = self.stores.cluster.isolation.workload_role.as_deref();
         // The Roles in the chart of an operator need `escalate`. A namespace that may have ClusterRoles gains nothing by it.
         let is_exempt = id.namespace.is_empty()
             || (id.group == RBAC_GROUP && self.allows_cluster_scoped().await?);

@@ -11,6 +11,7 @@ impl Copies<'_> {
         }
         let key = built.verified.key();
         let has_taken_role = self
+            .stores
             .workloads
             .with_copy(key, target.epoch, |watched| Some(watched.has_taken_role));
         for wanted in &mut built.objects {
@@ -19,7 +20,7 @@ impl Copies<'_> {
                 continue;
             };
             if has_taken_role == Some(true) {
-                self.workloads.with(key, |state| {
+                self.stores.workloads.with(key, |state| {
                     state.record.as_mut()?.objects.remove(&wanted.id)
                 });
             } else {

@@ -23,6 +23,7 @@ impl Copies<'_> {
         let http = &LazyLock::new(pod_client);
         let step = |key: WorkloadKey| async move {
             let chore = self
+                .stores
                 .workloads
                 .with_chore(&key, |progress| Some(progress.chore.clone()));
             match chore {
@@ -39,16 +40,17 @@ impl Copies<'_> {
 
     /// Applies `object` with the rights of the workload's manifests, and returns it as the API server has it.
     pub(super) async fn put(&self, namespace: &str, object: &Value) -> Result<Value, CallError> {
-        let actor = Actor::of(self.cluster);
+        let actor = Actor::of(self.stores.cluster);
         let (id, how) = (ObjectId::of_object(namespace, object), applying());
-        self.objects
+        self.stores
+            .objects
             .write(&id, "v1", object, Write::Apply(&how), actor)
             .await
     }
 
     /// The object as JSON; null if it does not exist.
     pub(super) async fn fetch(&self, id: &ObjectId) -> Result<Value, CallError> {
-        let found = self.objects.get(id, "v1").await?;
+        let found = self.stores.objects.get(id, "v1").await?;
         Ok(serde_json::to_value(found).unwrap_or_default())
     }
 }

@@ -15,7 +15,7 @@ impl Copies<'_> {
         match tokio::try_join!(biased; self.takes_writes(key), self.tenures.call_roll(key, removal.epoch))
         {
             Ok((false, roll)) if !roll.is_behind => {
-                self.ledger.confirm_removal(key, removal.epoch).await
+                self.stores.ledger.confirm_removal(key, removal.epoch).await
             }
             Ok(_) => Next::After(LOOK_AGAIN),
             Err(_) => Next::Retry,
@@ -23,7 +23,7 @@ impl Copies<'_> {
     }
 
     async fn takes_writes(&self, key: &WorkloadKey) -> Result<bool, CallError> {
-        let Some(inventory) = self.inventories.lock().get(key).cloned() else {
+        let Some(inventory) = self.stores.inventories.lock().get(key).cloned() else {
             return Ok(false);
         };
         if let Some(observed) = &inventory.source
@@ -32,16 +32,20 @@ impl Copies<'_> {
             return Ok(true);
         }
         for (id, entry, _) in inventory.to_stop() {
-            let Some(object) = self.objects.get(id, &entry.version).await? else {
+            let Some(object) = self.stores.objects.get(id, &entry.version).await? else {
                 continue;
             };
             // A controller that has not seen the stop may be about to create a pod.
             let observed = object.data["status"]["observedGeneration"].as_i64();
             let is_unseen = observed.is_some() && observed < object.metadata.generation;
-            if ends(self.objects, id, entry, &object).await?.is_some() || is_unseen {
+            if ends(self.stores.objects, id, entry, &object)
+                .await?
+                .is_some()
+                || is_unseen
+            {
                 return Ok(true);
             }
         }
-        Ok(self.workloads.may_take_writes(key))
+        Ok(self.stores.workloads.may_take_writes(key))
     }
 }

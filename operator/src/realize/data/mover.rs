@@ -29,6 +29,7 @@ impl Copies<'_> {
             return;
         }
         let is_unready = self
+            .stores
             .workloads
             .with(key, |state| state.unready_since)
             .is_some();
@@ -36,12 +37,13 @@ impl Copies<'_> {
         if is_unready && verified.placement().role == Some(Role::Primary) {
             let which = ListParams::default().labels(&format!("{DATA_NODE_LABEL}={}", key.id()));
             let pods = self
+                .stores
                 .objects
                 .pods(&verified.consent().namespace, &which)
                 .await;
             waits = pods.is_ok_and(|pods| waits_for_a_node(&pods));
         }
-        let is_away = self.workloads.update(key, |state| {
+        let is_away = self.stores.workloads.update(key, |state| {
             let before = state.unschedulable;
             let since = before.map_or_else(Instant::now, |wait| wait.since);
             let is_away = waits && since.elapsed().as_secs() % PERIOD.as_secs() < AWAY.as_secs();

@@ -72,15 +72,15 @@ pub(super) fn address_of(pod: &Value) -> Option<IpAddr> {
 impl Copies<'_> {
     /// Polls until it is dropped.
     pub(crate) async fn poll_copies(&self) {
-        self.workloads.copy_added.notified().await;
+        self.stores.workloads.copy_added.notified().await;
         let Some(http) = pod_client() else { return };
         // A slow pod delays no poll of another pod.
         let mut polls = FuturesUnordered::new();
         loop {
             let due = self.due_polls(POLLS_AT_ONCE - polls.len());
             polls.extend(due.into_iter().map(|poll| self.poll(&http, poll)));
-            if polls.is_empty() && self.workloads.count(|state| state.copy.is_some()) == 0 {
-                self.workloads.copy_added.notified().await;
+            if polls.is_empty() && self.stores.workloads.count(|state| state.copy.is_some()) == 0 {
+                self.stores.workloads.copy_added.notified().await;
             }
             tokio::select! {
                 Some(()) = polls.next() => {}
@@ -92,12 +92,12 @@ impl Copies<'_> {
     /// Begins at most `room` polls. A copy also falls behind while its pod does not answer.
     fn due_polls(&self, room: usize) -> Vec<Poll> {
         let mut polls = Vec::new();
-        self.workloads.for_each(|key, state| {
+        self.stores.workloads.for_each(|key, state| {
             let Some(watched) = &mut state.copy else {
                 return;
             };
             if watched.is_asked && watched.report(Instant::now()) {
-                self.agenda.mark(key.clone());
+                self.stores.agenda.mark(key.clone());
             }
             if polls.len() < room && watched.is_due() {
                 watched.is_asked = true;
@@ -116,16 +116,17 @@ impl Copies<'_> {
     async fn poll(&self, http: &reqwest::Client, poll: Poll) {
         let polled = Polled {
             began: Instant::now(),
-            began_ms: self.cluster.clock.now_ms(),
+            began_ms: self.stores.cluster.clock.now_ms(),
             answer: self.ask_pod(http, &poll).await,
         };
-        let needs_round = self
-            .workloads
-            .with_copy(&poll.key, poll.target.epoch, |watched| {
-                Some(watched.note(polled))
-            });
+        let needs_round =
+            self.stores
+                .workloads
+                .with_copy(&poll.key, poll.target.epoch, |watched| {
+                    Some(watched.note(polled))
+                });
         if needs_round == Some(true) {
-            self.agenda.mark(poll.key);
+            self.stores.agenda.mark(poll.key);
         }
     }
 
@@ -160,7 +161,7 @@ impl Copies<'_> {
         })?;
         let mut sample = probe.read(&metrics);
         // A mover knows neither name.
-        let names = format!("{} {}", poll.key.argument(), self.cluster.member);
+        let names = format!("{} {}", poll.key.argument(), self.stores.cluster.member);
         sample.problem = sample
             .problem
             .map(|problem| problem.replacen("WORKLOAD MEMBER", &names, 1));
@@ -169,7 +170,7 @@ impl Copies<'_> {
 
     /// The body of a successful answer of at most [`MAX_METRICS_BYTES`].
     pub(super) async fn request(&self, request: RequestBuilder) -> Option<String> {
-        if let PodAccess::Simulated(answer) = &self.cluster.pods {
+        if let PodAccess::Simulated(answer) = &self.stores.cluster.pods {
             return answer(request.build().ok()?.url().as_str());
         }
         let mut answer = request.send().await.ok()?.error_for_status().ok()?;
@@ -186,7 +187,7 @@ impl Copies<'_> {
     /// The address of the pod, and whether it is ready.
     async fn find_pod(&self, target: &Target) -> Result<(IpAddr, bool), String> {
         let which = running(&target.selector);
-        let pods = self.objects.pods(&target.namespace, &which).await;
+        let pods = self.stores.objects.pods(&target.namespace, &which).await;
         let pods = pods.map_err(|error| format!("its pods cannot be listed: {error}"))?;
         pods.iter()
             .find_map(|pod| {

@@ -29,7 +29,7 @@ impl Copies<'_> {
             .unwrap_or_else(|error| Some(format!("its files cannot be saved: {error}")));
         let (report, next) = match problem {
             None => {
-                let now = self.cluster.clock.now_ms() / 1_000;
+                let now = self.stores.cluster.clock.now_ms() / 1_000;
                 (CopyReport::of_saved_database(now), Next::Done)
             }
             problem => {
@@ -40,12 +40,12 @@ impl Copies<'_> {
                 (report, Next::After(LOOK_EVERY))
             }
         };
-        let has_changed = self.workloads.with_chore(key, |progress| {
+        let has_changed = self.stores.workloads.with_chore(key, |progress| {
             let is_ordered = progress.chore == Chore::Save(save.clone());
             is_ordered.then(|| progress.report.replace(report.clone()) != Some(report))
         });
         if has_changed == Some(true) {
-            self.agenda.mark(key.clone());
+            self.stores.agenda.mark(key.clone());
         }
         next
     }
@@ -54,7 +54,8 @@ impl Copies<'_> {
     async fn run_job(&self, key: &WorkloadKey, save: &Save) -> Result<Option<String>, CallError> {
         let namespace = &save.cluster.namespace;
         let cluster = self.fetch(&save.cluster).await?;
-        let api = Api::<PersistentVolumeClaim>::namespaced(self.cluster.client.clone(), namespace);
+        let api =
+            Api::<PersistentVolumeClaim>::namespaced(self.stores.cluster.client.clone(), namespace);
         let which = ListParams::default().labels(&format!("cnpg.io/cluster={}", save.cluster.name));
         let claims = bounded(api.list(&which)).await?;
         let claims: Vec<_> = claims.iter().map(|claim| json!(claim)).collect();
@@ -62,7 +63,7 @@ impl Copies<'_> {
             let remedy = format!(
                 "`kubectl hanse resync {} {}` goes on without a saved copy",
                 key.argument(),
-                self.cluster.member
+                self.stores.cluster.member
             );
             return Ok(Some(format!("its primary instance has no claim; {remedy}")));
         };

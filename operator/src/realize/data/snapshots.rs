@@ -51,6 +51,7 @@ impl Copies<'_> {
         chore: &Snapshots,
     ) -> Next {
         let known = self
+            .stores
             .workloads
             .with_chore(key, |progress| progress.mover.take());
         let mover = match known {
@@ -63,7 +64,8 @@ impl Copies<'_> {
                 .await
                 .is_some()
         {
-            self.workloads
+            self.stores
+                .workloads
                 .with_chore(key, |progress| progress.mover.replace(mover));
         }
         Next::After(LOOK_EVERY)
@@ -71,7 +73,12 @@ impl Copies<'_> {
 
     async fn find_mover(&self, key: &WorkloadKey, chore: &Snapshots) -> Option<Mover> {
         let which = running(&format!("{DATA_LABEL}={}", key.id()));
-        let pods = self.objects.pods(&chore.namespace, &which).await.ok()?;
+        let pods = self
+            .stores
+            .objects
+            .pods(&chore.namespace, &which)
+            .await
+            .ok()?;
         pods.iter().find_map(|pod| {
             let metadata = &pod["metadata"];
             Some(Mover {
@@ -175,7 +182,7 @@ impl Copies<'_> {
             .await?;
         self.put(namespace, &snapshot.reader()).await?;
         let which = running(&format!("{SNAPSHOT_LABEL}={order}"));
-        let pods = self.objects.pods(namespace, &which).await?;
+        let pods = self.stores.objects.pods(namespace, &which).await?;
         Ok(match pods.iter().find_map(address_of) {
             Some(address) => Step::Reads(SocketAddr::new(address, Snapshot::PORT)),
             None if claim["status"]["phase"] == "Bound" => Step::Awaits(
@@ -191,7 +198,7 @@ impl Copies<'_> {
     async fn delete_leftovers(&self, chore: &Snapshots, mover: &Mover) -> Result<(), CallError> {
         for kind in Snapshot::KINDS {
             let of_kind = ObjectId::named(&chore.namespace, kind, "").group_kind();
-            let Some(served) = self.objects.any_version(&of_kind, "v1").await? else {
+            let Some(served) = self.stores.objects.any_version(&of_kind, "v1").await? else {
                 continue;
             };
             let base = mover.base.filter(|_| kind.1 == "VolumeSnapshot");
@@ -205,7 +212,8 @@ impl Copies<'_> {
                 ControlFlow::<()>::Continue(())
             };
             let which = ListParams::default().labels(SNAPSHOT_LABEL);
-            self.objects
+            self.stores
+                .objects
                 .visit(&served, &chore.namespace, which, collect)
                 .await?;
             for metadata in leftovers {
@@ -219,7 +227,7 @@ impl Copies<'_> {
                     metadata,
                     data: Value::Null,
                 };
-                self.objects.delete(&id, "v1", &object).await?;
+                self.stores.objects.delete(&id, "v1", &object).await?;
             }
         }
         Ok(())

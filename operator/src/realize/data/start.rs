@@ -13,15 +13,17 @@ impl Copies<'_> {
         epoch: Epoch,
     ) -> Result<(), CallError> {
         let is_stored = self
+            .stores
             .inventories
             .lock()
             .get(key)
             .is_some_and(|known| known.worked == Some(epoch));
-        let has_worked = self.workloads.with_copy(key, epoch, |watched| {
+        let has_worked = self.stores.workloads.with_copy(key, epoch, |watched| {
             watched.start.has_worked |= is_stored;
             Some(watched.start.has_worked)
         });
         let known = self
+            .stores
             .inventories
             .lock()
             .get(key)
@@ -29,8 +31,8 @@ impl Copies<'_> {
             .cloned();
         if let Some(mut known) = known {
             known.worked = Some(epoch);
-            inventory::write(self.cluster, key, &known).await?;
-            self.inventories.lock().insert(key.clone(), known);
+            inventory::write(self.stores.cluster, key, &known).await?;
+            self.stores.inventories.lock().insert(key.clone(), known);
         }
         Ok(())
     }

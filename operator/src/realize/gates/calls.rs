@@ -78,7 +78,7 @@ impl Gates<'_> {
     }
 
     async fn status_of(&self, url: &str) -> Result<u16, String> {
-        if let PodAccess::Simulated(answer) = &self.cluster.pods {
+        if let PodAccess::Simulated(answer) = &self.stores.cluster.pods {
             return answer(url)
                 .map(|_| 200)
                 .ok_or_else(|| "no connection".to_owned());
@@ -107,10 +107,10 @@ impl Gates<'_> {
 
     /// This host's Prometheus, or the reason why the workload may not query it.
     fn prometheus_for(&self, key: &WorkloadKey) -> Result<&Url, &'static str> {
-        let server = self.cluster.prometheus.as_ref();
+        let server = self.stores.cluster.prometheus.as_ref();
         let server = server.ok_or("this host lacks the chart value `rollout.prometheus.url`")?;
-        let hosting = self.terms.hosting.borrow().clone();
-        if key.owner == self.cluster.owner
+        let hosting = self.stores.terms.hosting.borrow().clone();
+        if key.owner == self.stores.cluster.owner
             || hosting.is_some_and(|hosting| hosting.allows_metrics(key))
         {
             Ok(server)

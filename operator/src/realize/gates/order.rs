@@ -34,14 +34,14 @@ impl Gates<'_> {
         let Some(assignment) = placement.rollout.as_deref() else {
             return;
         };
-        let failure = self.workloads.with_test(key, |test| {
+        let failure = self.stores.workloads.with_test(key, |test| {
             let failure = test.soak.failure().map(str::to_owned);
             failure.filter(|_| Some(test.order) == assignment.test)
         });
         let Some(failure) = failure.flatten() else {
             return;
         };
-        let mut inventories = self.inventories.lock();
+        let mut inventories = self.stores.inventories.lock();
         let inventory = inventories.get_mut(key);
         let Some(inventory) = inventory.filter(|inventory| {
             inventory.rollout == Some(*assignment) && inventory.failed_gate.is_none()
@@ -51,18 +51,20 @@ impl Gates<'_> {
         inventory.failed_gate = Some(failure);
         drop(inventories);
         // A round without a record stores the inventory, and applies every object.
-        self.workloads.with(key, |state| state.record.take());
+        self.stores.workloads.with(key, |state| state.record.take());
     }
 
     /// Takes over the revision that a round is about to apply, and begins or ends its test.
     pub(crate) async fn learn(&self, verified: &Verified<'_>) {
         let (key, spec) = (verified.key(), verified.spec());
         let Some(rules) = spec.rollout.as_deref() else {
-            self.workloads.with(key, |state| state.revision.take());
+            self.stores
+                .workloads
+                .with(key, |state| state.revision.take());
             return;
         };
         self.follow_order(key, verified.placement(), rules);
-        self.workloads.update(key, |state| {
+        self.stores.workloads.update(key, |state| {
             let revision = state.revision.get_or_insert_default();
             revision.applied = spec.revision();
             if let Some(test) = &mut revision.test {
@@ -73,14 +75,16 @@ impl Gates<'_> {
             }
         });
         if self
+            .stores
             .workloads
             .with_test(key, |test| test.old_pods.is_none())
             == Some(true)
         {
-            let objects = self.inventories.live_objects(key, self.live);
+            let objects = self.stores.inventories.live_objects(key, self.stores.live);
             // Without this list, the first check counts all pods as old.
-            if let Ok(scope) = Scope::read(&self.cluster.client, &objects).await {
-                self.workloads
+            if let Ok(scope) = Scope::read(&self.stores.cluster.client, &objects).await {
+                self.stores
+                    .workloads
                     .with_test(key, |test| test.old_pods = Some(OldPods::of(&scope.pods)));
             }
         }
@@ -93,7 +97,8 @@ impl Gates<'_> {
             && let Some(rules) = &spec.rollout
         {
             self.follow_order(key, placement, rules);
-            self.workloads
+            self.stores
+                .workloads
                 .with_test(key, |test| test.is_verified = false);
         }
     }
@@ -102,7 +107,7 @@ impl Gates<'_> {
         let assignment = placement.rollout.as_deref();
         let wanted = assignment.and_then(|assignment| Some((assignment, assignment.test?)));
         let soak = wanted.map(|(assignment, _)| self.stored_soak(key, assignment));
-        self.workloads.update(key, |state| {
+        self.stores.workloads.update(key, |state| {
             let revision = state.revision.get_or_insert_default();
             let Some((assignment, order)) = wanted else {
                 revision.test = None;
@@ -131,7 +136,7 @@ impl Gates<'_> {
 
     /// The start of a test. A soak begins again after a restart of the operator, and a failure stays.
     fn stored_soak(&self, key: &WorkloadKey, assignment: &Assignment) -> Soak {
-        let inventories = self.inventories.lock();
+        let inventories = self.stores.inventories.lock();
         let failure = inventories
             .get(key)
             .and_then(|inventory| inventory.failure_in(assignment));

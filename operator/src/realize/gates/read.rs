@@ -23,7 +23,7 @@ struct Check {
 impl Gates<'_> {
     /// `None` after a failure, which is final.
     pub(super) async fn read(&self, key: &WorkloadKey) -> Option<Reading> {
-        let check = self.workloads.with_test(key, |test| {
+        let check = self.stores.workloads.with_test(key, |test| {
             test.soak.failure().is_none().then(|| Check {
                 revision: test.revision,
                 rules: test.rules.clone(),
@@ -39,8 +39,8 @@ impl Gates<'_> {
         if !check.is_verified {
             return Some(self.unready(key));
         }
-        let objects = self.inventories.live_objects(key, self.live);
-        let scope = match Scope::read(&self.cluster.client, &objects).await {
+        let objects = self.stores.inventories.live_objects(key, self.stores.live);
+        let scope = match Scope::read(&self.stores.cluster.client, &objects).await {
             Ok(scope) => scope,
             Err(error) => {
                 return Some(Reading::Inconclusive(format!(
@@ -49,7 +49,7 @@ impl Gates<'_> {
             }
         };
         let Some(old_pods) = &check.old_pods else {
-            self.workloads.with_test(key, |test| {
+            self.stores.workloads.with_test(key, |test| {
                 test.old_pods
                     .get_or_insert_with(|| OldPods::of(&scope.pods));
             });
@@ -78,14 +78,15 @@ impl Gates<'_> {
 
     /// A task is ready once it has started, and may fail later. A slow task pauses the rollout, because a rollback would kill it.
     fn running_task(&self, key: &WorkloadKey, tasks: &[ObjectId]) -> Option<Reading> {
-        let is_running = |id: &&ObjectId| self.live.is_of(id, key) && self.live.end(id).is_none();
+        let is_running =
+            |id: &&ObjectId| self.stores.live.is_of(id, key) && self.stores.live.end(id).is_none();
         let task = tasks.iter().find(is_running)?;
         Some(Reading::Inconclusive(format!("{task} has not ended")))
     }
 
     /// The gate of readiness. A follower of `spec.data` also needs a current copy.
     fn readiness(&self, key: &WorkloadKey, revision: u32) -> Option<Reading> {
-        let slice = self.ledger.slice();
+        let slice = self.stores.ledger.slice();
         let placement = slice.as_ref().and_then(|slice| slice.placements.get(key));
         let Some((placement, report)) = placement.zip(self.reporter.last_report(key)) else {
             return Some(self.unready(key));

@@ -27,9 +27,15 @@ impl Guests<'_> {
         if !verified.is_guest() {
             return Ok(());
         }
-        let hosting = self.terms.hosting.borrow().clone().unwrap_or_default();
-        let is_revoked = self.ledger.uplink.standing().borrow().revoked;
-        let mut inventories = self.inventories.lock();
+        let hosting = self
+            .stores
+            .terms
+            .hosting
+            .borrow()
+            .clone()
+            .unwrap_or_default();
+        let is_revoked = self.stores.ledger.uplink.standing().borrow().revoked;
+        let mut inventories = self.stores.inventories.lock();
         let before = inventories
             .get(verified.key())
             .map(|inventory| inventory.stay)
@@ -49,7 +55,8 @@ impl Guests<'_> {
         verified.set_stay(stay);
         if before != Some(stay) {
             // A round without a record stores the inventory.
-            self.workloads
+            self.stores
+                .workloads
                 .with(verified.key(), |state| state.record.take());
         }
         Ok(())
@@ -60,8 +67,14 @@ impl Guests<'_> {
         if !verified.is_guest() {
             return Ok(());
         }
-        let hosting = self.terms.hosting.borrow().clone().unwrap_or_default();
-        check(&hosting, verified, &self.inventories.lock()).map(drop)
+        let hosting = self
+            .stores
+            .terms
+            .hosting
+            .borrow()
+            .clone()
+            .unwrap_or_default();
+        check(&hosting, verified, &self.stores.inventories.lock()).map(drop)
     }
 }
 

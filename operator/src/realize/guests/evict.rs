@@ -64,7 +64,7 @@ impl Guests<'_> {
         entry: &Entry,
         scope: Scope,
     ) -> Result<bool, CallError> {
-        let (objects, version, kind) = (self.objects, &entry.version, id.group_kind());
+        let (objects, version, kind) = (self.stores.objects, &entry.version, id.group_kind());
         let found = objects.get(id, version).await?;
         let Some(object) =
             found.filter(|object| workload_of(&object.metadata).as_ref() == Some(key))
@@ -85,7 +85,7 @@ impl Guests<'_> {
                 objects.stop(&Running::new(id, entry, how)).await?;
             }
             if let (Scope::All, Some(made)) = (scope, &inventory.made_namespace) {
-                namespace::keep(&self.cluster.client, made).await?;
+                namespace::keep(&self.stores.cluster.client, made).await?;
             }
             return Ok(true);
         }

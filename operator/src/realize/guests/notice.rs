@@ -41,7 +41,7 @@ impl Guests<'_> {
                 return Next::Retry;
             }
         };
-        let left = notice.ends_at - self.cluster.clock.now().0.as_second();
+        let left = notice.ends_at - self.stores.cluster.clock.now().0.as_second();
         if left > 0 {
             let left = Duration::from_secs(left.unsigned_abs());
             return Next::After(match round.await {
@@ -56,7 +56,7 @@ impl Guests<'_> {
         if pending.is_empty() {
             return round.await;
         }
-        if let Some(slice) = self.ledger.slice() {
+        if let Some(slice) = self.stores.ledger.slice() {
             if let Some(placement) = slice.placements.get(key) {
                 self.reporter.refused(key, placement, &pending.join("; "));
             } else if let Some(removal) = slice.removals.get(key) {
@@ -70,14 +70,14 @@ impl Guests<'_> {
     /// The record of a guest as it is stored, and as it should be now.
     fn stays(&self, key: &WorkloadKey) -> Option<(Stay, Stay)> {
         let inventory = self.running_guest(key)?;
-        let hosting = self.terms.hosting.borrow().clone()?;
+        let hosting = self.stores.terms.hosting.borrow().clone()?;
         let revoked = {
-            let standing = self.ledger.uplink.standing();
+            let standing = self.stores.ledger.uplink.standing();
             let standing = standing.borrow();
             (standing.revoked || standing.attached).then_some(standing.revoked)
         };
         let kinds = inventory.objects.keys().map(ObjectId::group_kind).collect();
-        let now = self.cluster.clock.now().0.as_second();
+        let now = self.stores.cluster.clock.now().0.as_second();
         let stay = inventory
             .stay
             .reviewed(&hosting, key, &kinds, revoked, now)?;
@@ -92,10 +92,11 @@ impl Guests<'_> {
         if stay != before {
             // Storing an inventory of an older format would skip the migration of its objects.
             let placement = self
+                .stores
                 .ledger
                 .slice()
                 .and_then(|slice| slice.placements.get(key).cloned());
-            Box::pin(self.inventories.migrate(key, placement.as_deref())).await?;
+            Box::pin(self.stores.inventories.migrate(key, placement.as_deref())).await?;
             if let Some(inventory) = self.running_guest(key) {
                 Box::pin(self.store(key, Inventory { stay, ..inventory })).await?;
             }
@@ -108,10 +109,10 @@ impl Guests<'_> {
 
     /// The inventory of another owner's workload that has not been ended.
     fn running_guest(&self, key: &WorkloadKey) -> Option<Inventory> {
-        let inventories = self.inventories.lock();
+        let inventories = self.stores.inventories.lock();
         inventories
             .get(key)
-            .filter(|inventory| key.owner != self.cluster.owner && !inventory.stay.ended)
+            .filter(|inventory| key.owner != self.stores.cluster.owner && !inventory.stay.ended)
             .cloned()
     }
 
@@ -120,7 +121,7 @@ impl Guests<'_> {
         let Some(mut inventory) = self.running_guest(key) else {
             return Ok(Vec::new());
         };
-        self.workloads.forget(key);
+        self.stores.workloads.forget(key);
         let pending = self.evict(key, &inventory, Scope::All).await;
         // Not trimmed earlier: without the objects of a withdrawn kind, the rest would count as granted.
         if pending.is_empty() {
@@ -133,8 +134,11 @@ impl Guests<'_> {
     }
 
     async fn store(&self, key: &WorkloadKey, inventory: Inventory) -> Result<(), CallError> {
-        inventory::write(self.cluster, key, &inventory).await?;
-        self.inventories.lock().insert(key.clone(), inventory);
+        inventory::write(self.stores.cluster, key, &inventory).await?;
+        self.stores
+            .inventories
+            .lock()
+            .insert(key.clone(), inventory);
         Ok(())
     }
 }

@@ -36,7 +36,7 @@ impl Remover<'_> {
             .iter()
             .filter(|(id, _)| !is_added_by_driver(&id.name, key))
         {
-            let found = self.objects.get(id, &entry.version).await?;
+            let found = self.stores.objects.get(id, &entry.version).await?;
             let Some(object) =
                 found.filter(|object| workload_of(&object.metadata).as_ref() == Some(key))
             else {
@@ -48,7 +48,7 @@ impl Remover<'_> {
             let Some(patch) = plain_patch(&json!(object), key).filter(|_| stays) else {
                 continue;
             };
-            match self.objects.merge(id, &entry.version, &patch).await {
+            match self.stores.objects.merge(id, &entry.version, &patch).await {
                 // The containers of a Pod or a Job cannot change.
                 Err(error)
                     if !error.is_transient() && ["Pod", "Job"].contains(&id.kind.as_str()) => {}
@@ -77,17 +77,17 @@ impl Remover<'_> {
     /// Deletes the claims that earlier removals of the workload have kept.
     pub(super) async fn erase(&self, key: &WorkloadKey, removal: Removal) -> Next {
         // The same rule in the ledger binds only an honest leader, and only these removals get a certificate.
-        if key.owner == self.cluster.owner
+        if key.owner == self.stores.cluster.owner
             || !removal.deleted
             || !self.may_remove(key, removal).await
         {
             return Next::Retry;
         }
-        if let Err(error) = claims::erase(self.objects, key).await {
+        if let Err(error) = claims::erase(self.stores.objects, key).await {
             warn!(workload = %key, %error, "cannot erase the claims of a deleted workload, retrying");
             return Next::Retry;
         }
-        self.workloads.forget(key);
-        self.ledger.confirm_removal(key, removal.epoch).await
+        self.stores.workloads.forget(key);
+        self.stores.ledger.confirm_removal(key, removal.epoch).await
     }
 }

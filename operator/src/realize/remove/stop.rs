@@ -25,14 +25,12 @@ use tracing::{info, warn};
 
 use crate::{
     cluster::CallError,
+    realize::stores::Stores,
     realize::{
-        ledger::Ledger,
         objects::{
-            Count, Objects,
+            Count,
             id::ObjectId,
-            inventories::Inventories,
             inventory::{Inventory, Observed},
-            live::Live,
             stop::{Running, is_stopped},
         },
         source::Sources,
@@ -53,11 +51,8 @@ const AT_ONCE: usize = 64;
 const ATTACHES_WITHIN: Duration = Duration::from_secs(5);
 
 pub(crate) struct Stopper<'a> {
-    pub(crate) ledger: Ledger<'a>,
-    pub(crate) objects: &'a Objects,
-    pub(crate) live: &'a Live,
+    pub(crate) stores: &'a Stores<'a>,
     pub(in crate::realize) sources: &'a Sources<'a>,
-    pub(crate) inventories: &'a Inventories<'a>,
     pub(crate) stops: Mutex<BTreeMap<WorkloadKey, Stopped>>,
 }
 
@@ -77,7 +72,7 @@ impl Stopper<'_> {
         let mut stopped = BTreeSet::new();
         let (mut failed, began) = (BTreeSet::new(), Instant::now());
         loop {
-            if self.ledger.holds_lease() {
+            if self.stores.ledger.holds_lease() {
                 stopped.clear();
                 failed.clear();
                 self.lease_ends().await;
@@ -110,14 +105,14 @@ impl Stopper<'_> {
     /// The workloads that must not run, and the time of the next look.
     fn due(&self, began: Instant) -> (Vec<WorkloadKey>, Instant) {
         let (mut due, mut wait) = (Vec::new(), AGAIN);
-        let inventories = self.inventories.lock();
+        let inventories = self.stores.inventories.lock();
         let mut stops = self.stops.lock();
         stops.retain(|key, _| inventories.contains_key(key));
         for (key, inventory) in inventories
             .iter()
             .filter(|(_, inventory)| inventory.stops_with_lease())
         {
-            let left = self.ledger.permit_left(key, inventory);
+            let left = self.stores.ledger.permit_left(key, inventory);
             if !left.is_zero() {
                 wait = wait.min(left);
             } else if !self.may_attach_first(key, inventory, began) {
@@ -138,16 +133,17 @@ impl Stopper<'_> {
         let Some(patience) = terms.and_then(|(_, terms)| terms.patience.limit()) else {
             return false;
         };
-        let lease_ends = self.ledger.uplink.standing().borrow().lease_ends;
+        let lease_ends = self.stores.ledger.uplink.standing().borrow().lease_ends;
         let was_overdue = lease_ends.is_none_or(|ends| ends + patience + ATTACHES_WITHIN < began);
         inventory.source.is_some()
             && was_overdue
             && began.elapsed() < ATTACHES_WITHIN
-            && self.ledger.still_hosts(key)
+            && self.stores.ledger.still_hosts(key)
     }
 
     fn record(&self, key: &WorkloadKey, inventory: &Inventory) -> Stopped {
         let placement = self
+            .stores
             .ledger
             .slice()
             .and_then(|slice| slice.placements.get(key).cloned());
@@ -155,7 +151,8 @@ impl Stopper<'_> {
             .to_stop()
             .filter(|(_, _, how)| *how == Stop::Scale);
         let counts = scaled.filter_map(|(id, entry, _)| {
-            let replicas = u32::try_from(entry.scale.of(&self.live.get(id)?)?.as_u64()?).ok()?;
+            let replicas =
+                u32::try_from(entry.scale.of(&self.stores.live.get(id)?)?.as_u64()?).ok()?;
             let count = Count {
                 path: entry.scale.clone(),
                 replicas,
@@ -176,6 +173,7 @@ impl Stopper<'_> {
     /// must not keep it stopped. After a failure, the round starts it.
     pub(crate) async fn undo(&self, key: &WorkloadKey, placement: &AssignedPlacement) {
         let Some(stopped) = self
+            .stores
             .ledger
             .holds_lease()
             .then(|| self.stops.lock().remove(key))
@@ -184,23 +182,25 @@ impl Stopper<'_> {
             return;
         };
         let inventory = self
+            .stores
             .inventories
             .lock()
             .get(key)
             .cloned()
             .unwrap_or_default();
         let is_same = stopped.placement == Some((placement.epoch, placement.generation))
-            && self.ledger.still_hosts(key);
+            && self.stores.ledger.still_hosts(key);
         if !is_same || inventory.permit.is_none() || inventory.stay.notice.is_some() {
             return;
         }
         for (id, version, count) in &stopped.counts {
             let is_stopped = self
+                .stores
                 .live
                 .get(id)
                 .is_some_and(|live| is_stopped(&live, Stop::Scale, &count.path));
-            if is_stopped && self.ledger.holds_lease() {
-                _ = self.objects.scale(id, version, count).await;
+            if is_stopped && self.stores.ledger.holds_lease() {
+                _ = self.stores.objects.scale(id, version, count).await;
             }
         }
         if let Some(observed) = inventory.source.filter(|observed| observed.runs) {
@@ -210,7 +210,7 @@ impl Stopper<'_> {
 
     async fn hold_sources(&self, due: &[WorkloadKey]) {
         let sources: Vec<_> = {
-            let inventories = self.inventories.lock();
+            let inventories = self.stores.inventories.lock();
             let sources = due
                 .iter()
                 .filter_map(|key| Some((key.clone(), inventories.get(key)?.source.clone()?)));
@@ -227,7 +227,7 @@ impl Stopper<'_> {
 
     /// Waits until this member's lease may be over.
     async fn lease_ends(&self) {
-        let mut standing = self.ledger.uplink.standing();
+        let mut standing = self.stores.ledger.uplink.standing();
         let ends = standing.borrow().lease_ends;
         if let Some(ends) = ends {
             // A suspend of the machine ends it early.
@@ -245,21 +245,23 @@ impl Stopper<'_> {
 
     /// The objects that are not known to be stopped.
     fn running(&self, due: &[WorkloadKey], stopped: &BTreeSet<ObjectId>) -> Vec<Running> {
-        let (inventories, mut running) = (self.inventories.lock(), Vec::new());
+        let (inventories, mut running) = (self.stores.inventories.lock(), Vec::new());
         for (key, inventory) in due.iter().filter_map(|key| inventories.get_key_value(key)) {
             let is_frozen = self.is_frozen(key, inventory);
             for (id, entry, how) in inventory
                 .to_stop()
                 .filter(|_| !is_on(Mutation::StopSingles))
             {
-                let runs = match self.live.get(id) {
+                let runs = match self.stores.live.get(id) {
                     Some(live)
                         if is_frozen && how == Stop::Scale && has_only_current_pods(&live) =>
                     {
                         false
                     }
-                    Some(live) => !is_stopped(&live, how, &entry.scale) && !self.live.has_ended(id),
-                    None => !self.live.is_gone(id) && !stopped.contains(id),
+                    Some(live) => {
+                        !is_stopped(&live, how, &entry.scale) && !self.stores.live.has_ended(id)
+                    }
+                    None => !self.stores.live.is_gone(id) && !stopped.contains(id),
                 };
                 running.extend(runs.then(|| Running::new(id, entry, how)));
             }
@@ -273,8 +275,8 @@ impl Stopper<'_> {
             .permit
             .as_ref()
             .is_some_and(|permit| permit.fenced_in.is_some())
-            && self.ledger.uplink.permits().fences.is_guarding(key)
-            && self.ledger.still_hosts(key)
+            && self.stores.ledger.uplink.permits().fences.is_guarding(key)
+            && self.stores.ledger.still_hosts(key)
             && self
                 .stops
                 .lock()
@@ -283,7 +285,7 @@ impl Stopper<'_> {
     }
 
     async fn stop(&self, object: Running) -> (ObjectId, Result<(), CallError>) {
-        let result = timeout(STOPS_WITHIN, self.objects.stop(&object)).await;
+        let result = timeout(STOPS_WITHIN, self.stores.objects.stop(&object)).await;
         let late = || {
             let within = STOPS_WITHIN.as_secs();
             Err(CallError::Unavailable(format!(

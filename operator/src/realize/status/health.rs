@@ -29,17 +29,17 @@ impl Reporter<'_> {
         placement: &AssignedPlacement,
         slow: &BTreeSet<ObjectId>,
     ) -> PlacementReport {
-        let ids = self.inventories.marked(key).into_iter();
+        let ids = self.stores.inventories.marked(key).into_iter();
         let mut live: Vec<_> = ids
             .filter(|(id, _)| !placement.completed.contains_key(&id.manifest()))
             .map(|(id, scale)| {
-                let mut live = self.live.get(&id);
+                let mut live = self.stores.live.get(&id);
                 if let Some(deployment) = live.as_mut().filter(|_| slow.contains(&id)) {
                     health::waive_progress_deadline(deployment);
                 }
                 let manager = live
                     .as_ref()
-                    .and_then(|object| self.autoscalers.manager_of(&id, object, &scale))
+                    .and_then(|object| self.stores.autoscalers.manager_of(&id, object, &scale))
                     .map(str::to_owned);
                 (id.manifest(), scale, live, manager)
             })
@@ -68,9 +68,10 @@ impl Reporter<'_> {
             generation,
             &placement.share,
             &objects,
-            &self.workloads.rules(key),
+            &self.stores.workloads.rules(key),
         );
         let left = self
+            .stores
             .workloads
             .with(key, |state| Some(state.record.as_ref()?.left.clone()));
         if let (PlacementPhase::Ready, Some(left)) = (report.phase, left)
@@ -91,7 +92,7 @@ impl Reporter<'_> {
     }
 
     fn has_hold(&self, key: &WorkloadKey) -> bool {
-        let inventories = self.inventories.lock();
+        let inventories = self.stores.inventories.lock();
         let source = inventories
             .get(key)
             .and_then(|inventory| inventory.source.as_ref());
@@ -100,7 +101,7 @@ impl Reporter<'_> {
 
     /// Whether this member is the workload's source, and has no object with pods any more.
     fn is_uninstalled(&self, key: &WorkloadKey) -> bool {
-        let inventories = self.inventories.lock();
+        let inventories = self.stores.inventories.lock();
         let observed = inventories
             .get(key)
             .into_iter()
@@ -108,6 +109,6 @@ impl Reporter<'_> {
         let mut running = observed
             .filter(|(id, _)| id.group_kind().has_pods())
             .peekable();
-        running.peek().is_some() && running.all(|(id, _)| self.live.get(id).is_none())
+        running.peek().is_some() && running.all(|(id, _)| self.stores.live.get(id).is_none())
     }
 }

@@ -35,11 +35,14 @@ impl Reporter<'_> {
             self.unready(key)
         };
         if unready.is_empty() {
-            self.workloads.with(key, |state| state.unready_since.take());
+            self.stores
+                .workloads
+                .with(key, |state| state.unready_since.take());
             return PodCheck::default();
         }
         let now = Instant::now();
         let since = self
+            .stores
             .workloads
             .update(key, |state| *state.unready_since.get_or_insert(now));
         let check = if now.duration_since(since) >= ASK_AFTER {
@@ -56,12 +59,16 @@ impl Reporter<'_> {
     /// The Deployments that have exceeded their progress deadline only because their pods start slowly.
     pub(super) async fn slow_starters(&self, key: &WorkloadKey) -> BTreeSet<ObjectId> {
         let mut slow = BTreeSet::new();
-        for (id, _) in self.inventories.marked(key) {
-            if let Some(mut live) = self.live.get(&id)
+        for (id, _) in self.stores.inventories.marked(key) {
+            if let Some(mut live) = self.stores.live.get(&id)
                 && waive_progress_deadline(&mut live)
                 && let Some(labels) = labels_of_pods(&live)
-                && let Some(pods) = self.pods.of(&self.cluster.client, &id.namespace).await
-                && pods.are_starting(&labels, self.cluster.clock.now().0)
+                && let Some(pods) = self
+                    .stores
+                    .pods
+                    .of(&self.stores.cluster.client, &id.namespace)
+                    .await
+                && pods.are_starting(&labels, self.stores.cluster.clock.now().0)
             {
                 slow.insert(id);
             }
@@ -71,15 +78,18 @@ impl Reporter<'_> {
 
     /// The extra wait before pods are checked again, which bounds these rounds to 25 a second.
     pub(crate) fn crowding(&self) -> Duration {
-        let unready = self.workloads.count(|state| state.unready_since.is_some());
+        let unready = self
+            .stores
+            .workloads
+            .count(|state| state.unready_since.is_some());
         Duration::from_millis(40 * unready as u64)
     }
 
     /// The objects of a workload whose pods are not ready.
     fn unready(&self, key: &WorkloadKey) -> Vec<Value> {
-        let rules = self.workloads.rules(key);
-        let ids = self.inventories.marked(key).into_iter();
-        let objects = ids.filter_map(|(id, _)| self.live.get(&id));
+        let rules = self.stores.workloads.rules(key);
+        let ids = self.stores.inventories.marked(key).into_iter();
+        let objects = ids.filter_map(|(id, _)| self.stores.live.get(&id));
         objects
             .filter(|object| {
                 labels_of_pods(object).is_some()
@@ -92,9 +102,10 @@ impl Reporter<'_> {
     /// The condition of the pods of these objects, and the first reason that they give.
     async fn ask_pods_of(&self, objects: &[Value]) -> Option<PodCheck> {
         let pods = self
+            .stores
             .pods
             .of(
-                &self.cluster.client,
+                &self.stores.cluster.client,
                 objects.first()?["metadata"]["namespace"].as_str()?,
             )
             .await?;
@@ -105,7 +116,7 @@ impl Reporter<'_> {
             )
         });
         let selectors: Vec<_> = objects.iter().filter_map(labels_of_pods).collect();
-        let now = self.cluster.clock.now().0;
+        let now = self.stores.cluster.clock.now().0;
         let condition = if selectors.iter().any(|labels| pods.any_fails(labels)) {
             Pods::Failing
         } else if selectors
