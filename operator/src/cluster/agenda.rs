@@ -45,6 +45,24 @@ pub(crate) enum Next {
     After(Duration),
 }
 
+impl Next {
+    /// The earlier of two due times. A failure comes first.
+    #[must_use]
+    pub(crate) fn sooner(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Retry, _) | (_, Self::Retry) => Self::Retry,
+            (Self::After(left), Self::After(right)) => Self::After(left.min(right)),
+            (Self::Done, next) | (next, Self::Done) => next,
+        }
+    }
+
+    /// This due time, or `other` if nothing is left to do.
+    #[must_use]
+    pub(crate) fn or(self, other: Self) -> Self {
+        if self == Self::Done { other } else { self }
+    }
+}
+
 /// The keys that need a round. Cheap to clone; all clones share one agenda.
 #[derive(Debug)]
 pub(crate) struct Agenda<K> {

@@ -16,14 +16,12 @@ mod start;
 use hanse_core::id::WorkloadKey;
 
 use super::{
-    ledger::Ledger,
-    objects::{Objects, inventories::Inventories},
     source::Sources,
-    state::Workloads,
+    state::{chore::Chore, copy::Target},
     stores::Stores,
     tenure::Tenures,
 };
-use crate::cluster::{Cluster, agenda::Agenda};
+use crate::cluster::agenda::Agenda;
 
 pub(super) struct Copies<'a> {
     pub(super) stores: &'a Stores<'a>,
@@ -31,4 +29,14 @@ pub(super) struct Copies<'a> {
     pub(super) chores: Agenda<WorkloadKey>,
     pub(super) sources: &'a Sources<'a>,
     pub(super) tenures: &'a Tenures<'a>,
+}
+
+impl Copies<'_> {
+    /// Notes the copy to poll, and starts a new chore.
+    pub(super) fn learn(&self, key: &WorkloadKey, copy: Option<Target>, chore: Option<Chore>) {
+        self.stores.workloads.learn_copy(key, copy);
+        if self.stores.workloads.learn_chore(key, chore) {
+            self.chores.mark(key.clone());
+        }
+    }
 }

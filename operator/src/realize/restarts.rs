@@ -15,13 +15,11 @@ use tracing::{info, warn};
 
 use super::{
     build::verify::Verified,
-    objects::{
-        Actor, Objects, id::ObjectId, inventories::Inventories, inventory, live::Live, scope::Scope,
-    },
-    state::Workloads,
+    objects::{Actor, id::ObjectId, inventory, scope::Scope},
+    status::findings::WATCH_FAILED,
     stores::Stores,
 };
-use crate::cluster::{CallError, Cluster};
+use crate::{cluster::CallError, cluster::agenda::Next};
 
 pub(super) struct Restarts<'a> {
     pub(super) stores: &'a Stores<'a>,
@@ -38,9 +36,9 @@ pub(super) fn ordered_objects(verified: &Verified<'_>) -> Vec<ObjectId> {
 }
 
 impl Restarts<'_> {
-    /// Deletes one stuck pod of each of the [`ordered_objects`]. Returns whether a pod may get stuck later.
-    pub(super) async fn replace_stuck(&self, key: &WorkloadKey, ordered: &[ObjectId]) -> bool {
-        let mut is_due_again = false;
+    /// Deletes one stuck pod of each of the [`ordered_objects`]. It is due again while a pod may get stuck.
+    pub(super) async fn replace_stuck(&self, key: &WorkloadKey, ordered: &[ObjectId]) -> Next {
+        let mut due = Next::Done;
         for id in ordered.iter().filter(|id| self.stores.live.is_of(id, key)) {
             let Some(object) = self.stores.live.get(id) else {
                 continue;
@@ -54,12 +52,12 @@ impl Restarts<'_> {
             if !may_be_stuck {
                 continue;
             }
-            is_due_again = true;
+            due = Next::After(WATCH_FAILED);
             if let Err(error) = self.replace_one(id, &object, is_set).await {
                 warn!(workload = %key, object = %id, %error, "cannot replace a pod that is stuck on an old template");
             }
         }
-        is_due_again
+        due
     }
 
     async fn replace_one(

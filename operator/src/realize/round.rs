@@ -1,10 +1,12 @@
 //! One round: the way of one placement from the slice to its report. [`Rounds::run`] chooses between realizing and removing.
 
 mod tasks;
+mod warnings;
 
 use std::{sync::Arc, time::Duration};
 
 use hanse_core::{
+    command::Command,
     data::Role,
     id::WorkloadKey,
     slice::{AssignedPlacement, Slice},
@@ -22,16 +24,13 @@ use super::{
     gates::Gates,
     guests::{Guests, admission::Unadmitted},
     inputs::Inputs,
-    ledger::{LOOK_AGAIN, Ledger},
-    objects::{inventories::Inventories, inventory::Inventory, live::Live},
+    ledger::LOOK_AGAIN,
+    objects::inventory::Inventory,
     remove::{Remover, stop::Stopper},
     restarts::{Restarts, ordered_objects},
     source::Sources,
-    state::{Workloads, chore::Chore, copy::Target, exposure::RESOLVE_EVERY},
-    status::{
-        Reporter,
-        findings::{Findings, WATCH_FAILED},
-    },
+    state::{chore::Chore, copy::Target, exposure::RESOLVE_EVERY},
+    status::{Reporter, findings::Findings},
     stores::Stores,
     tenure::Tenures,
 };
@@ -146,10 +145,10 @@ impl Rounds<'_> {
             // The first round has only now made the inventory.
             self.tenures.store(key, placement).await?;
             let is_confirmed = self.tenures.confirm(slice, key, placement).await?;
-            Ok(match next {
-                Next::After(wait) if !is_confirmed => Next::After(wait.min(CONFIRM_AGAIN)),
-                Next::Done if !is_confirmed => Next::After(CONFIRM_AGAIN),
-                next => next,
+            Ok(if is_confirmed {
+                next
+            } else {
+                next.sooner(Next::After(CONFIRM_AGAIN))
             })
         };
         steps.await.unwrap_or_else(|error: CallError| {
@@ -158,7 +157,7 @@ impl Rounds<'_> {
         })
     }
 
-    /// Verifies, builds, applies and reports a placement.
+    /// Verifies, builds, applies and reports a placement. Each step that has to look again returns when it is due.
     async fn realize(
         &self,
         slice: &Slice,
@@ -175,12 +174,7 @@ impl Rounds<'_> {
         Box::pin(self.gates.learn(&verified)).await;
         let tasks = tasks::of(&verified);
         let ordered = ordered_objects(&verified);
-        let mut warnings = Vec::from_iter(stale_addresses(&verified));
-        warnings.extend(verified.spec().uncounted_devices());
-        let own = slice.members.get(&self.stores.cluster.member);
-        if !placement.prepared && own.is_some_and(|member| member.gateway.is_some()) {
-            warnings.extend(verified.spec().forwarding_warnings(slice.federation.level));
-        }
+        let warnings = warnings::of(&verified, slice, &self.stores.cluster.member);
         let (mut copy_target, chore) = (Target::of(&verified), Chore::of(&verified));
 
         let mut built = build(verified);
@@ -191,61 +185,62 @@ impl Rounds<'_> {
         }
         let source = Box::pin(self.sources.prepare(&mut built)).await;
         let mut findings = Box::pin(self.host.apply(built)).await;
-        let mut source_due = None;
-        if let Some(prepared) = source {
-            source_due = Some(Box::pin(self.sources.finish(key, prepared, &mut findings)).await);
-        }
+        let is_source = source.is_some();
+        let source_due = Box::pin(self.sources.finish(key, source, &mut findings)).await;
 
-        self.stores.workloads.learn_copy(key, copy_target);
-        if self.stores.workloads.learn_chore(key, chore) {
-            self.copies.chores.mark(key.clone());
-        }
-        let resolves = self.stores.workloads
-            .resolve_targets(key, self.stores.live, &self.stores.cluster.client)
-            .await
-            // No watch shows that a challenge has expired.
-            || !self.reporter.challenges(key).is_empty();
-        let checks_pods = self
-            .reporter
-            .applied(key, placement, &findings, warnings)
-            .await;
+        self.copies.learn(key, copy_target, chore);
+        let names_due = self.resolve_host_names(key).await;
+        let reporting = self.reporter.applied(key, placement, &findings, warnings);
+        let report_due = reporting.await;
         self.bundles.wake_main(key);
-        let may_get_stuck =
-            source_due.is_none() && Box::pin(self.restarts.replace_stuck(key, &ordered)).await;
+        // The pods of a source belong to the tool that deploys it.
+        let ordered = if is_source { &[] } else { &ordered[..] };
+        let stuck_due = Box::pin(self.restarts.replace_stuck(key, ordered)).await;
 
         let ended = tasks::newly_ended(self.stores.live, key, placement, &tasks);
-        for command in ended
-            .into_iter()
-            .chain(self.stores.workloads.attestation(key))
-        {
+        if let Err(next) = Box::pin(self.conclude(slice, key, placement, ended)).await {
+            return next;
+        }
+        source_due.or(report_due.or(stuck_due).sooner(names_due))
+    }
+
+    /// Resolves the targets of the workload's host names. No watch shows a new address in DNS, or that an ACME challenge has expired.
+    async fn resolve_host_names(&self, key: &WorkloadKey) -> Next {
+        let (workloads, client) = (self.stores.workloads, &self.stores.cluster.client);
+        let resolving = workloads.resolve_targets(key, self.stores.live, client);
+        if resolving.await || !self.reporter.challenges(key).is_empty() {
+            return Next::After(RESOLVE_EVERY);
+        }
+        Next::Done
+    }
+
+    /// Tells the ledger of the `ended` tasks and of a demotion, restarts the pods that the owner names, and stores the start of a primary.
+    /// An error replaces the due times of the earlier steps.
+    async fn conclude(
+        &self,
+        slice: &Slice,
+        key: &WorkloadKey,
+        placement: &AssignedPlacement,
+        mut ended: Vec<Command>,
+    ) -> Result<(), Next> {
+        ended.extend(self.stores.workloads.attestation(key));
+        for command in ended {
             if !self.stores.ledger.confirm(command).await {
-                return Next::Retry;
+                return Err(Next::Retry);
             }
         }
         if let (Some(Role::Source), Some(removal)) = (placement.role, slice.removals.get(key)) {
-            return self.copies.confirm_demotion(key, *removal).await;
+            return Err(self.copies.confirm_demotion(key, *removal).await);
         }
         if let Err(error) = Box::pin(self.restarts.restart_named(key, placement)).await {
             warn!(workload = %key, %error, "cannot restart a pod");
-            return Next::Retry;
+            return Err(Next::Retry);
         }
-        if placement.role == Some(Role::Primary)
-            && Box::pin(self.copies.remember_start(key, placement.epoch))
-                .await
-                .is_err()
-        {
-            return Next::Retry;
+        if placement.role == Some(Role::Primary) {
+            let storing = Box::pin(self.copies.remember_start(key, placement.epoch));
+            storing.await.map_err(|_| Next::Retry)?;
         }
-        if let Some(wait) = source_due {
-            return Next::After(wait);
-        }
-        match findings.next(checks_pods) {
-            Next::After(wait) if checks_pods => Next::After(wait + self.reporter.crowding()),
-            Next::Done if may_get_stuck => Next::After(WATCH_FAILED),
-            Next::Done if resolves => Next::After(RESOLVE_EVERY),
-            Next::After(wait) if resolves => Next::After(wait.min(RESOLVE_EVERY)),
-            next => next,
-        }
+        Ok(())
     }
 
     /// The placement, if this host may apply it now. Otherwise reports the cause, and returns when the next round is due.
@@ -316,23 +311,4 @@ impl Rounds<'_> {
         }
         Next::After(LOOK_AGAIN)
     }
-}
-
-/// A warning if the workload has another namespace here, and an object has a Service address with the original.
-fn stale_addresses(verified: &Verified<'_>) -> Option<String> {
-    let (old, new) = (
-        verified.key().namespace.as_str(),
-        &verified.consent().namespace,
-    );
-    if old == new {
-        return None;
-    }
-    let objects: Vec<_> = verified
-        .spec()
-        .with_addresses_in(old)
-        .iter()
-        .take(3)
-        .map(ToString::to_string)
-        .collect();
-    (!objects.is_empty()).then(|| format!("a Service address in {} names namespace '{old}', which is '{new}' here: leave the namespace out", objects.join(", ")))
 }

@@ -18,23 +18,24 @@ use serde_json::{Value, json};
 
 use super::{
     build::Built,
-    ledger::{LOOK_AGAIN, Ledger},
+    ledger::LOOK_AGAIN,
     objects::{
-        Objects,
         applier::Bindings,
         claims,
         hold::Holder,
         id::ObjectId,
         inventory::Observed,
-        live::{Live, typed},
+        live::typed,
         marks::{self, LABELS},
         owned::light,
     },
-    state::Workloads,
     status::findings::Findings,
     stores::Stores,
 };
-use crate::cluster::{CallError, Cluster, allows_sources};
+use crate::{
+    cluster::agenda::Next,
+    cluster::{CallError, Cluster, allows_sources},
+};
 
 /// The kinds without a health or an address.
 const PASSIVE_KINDS: [&str; 4] = [
@@ -255,18 +256,20 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Opens the hold of a source that is to run, and adds the source's wait to `findings`. Returns the time until
-    /// the next round.
+    /// Opens the hold of a source that is to run, and adds the source's wait to `findings`. Only a source is `prepared`.
     pub(super) async fn finish(
         &self,
         key: &WorkloadKey,
-        prepared: Prepared,
+        prepared: Option<Prepared>,
         findings: &mut Findings,
-    ) -> Duration {
-        let Prepared {
+    ) -> Next {
+        let Some(Prepared {
             observed,
             mut pending,
-        } = prepared;
+        }) = prepared
+        else {
+            return Next::Done;
+        };
         let may_run = observed.runs && self.stores.ledger.holds_lease();
         if let Some(holder) = self
             .holder(key, &observed)
@@ -275,11 +278,11 @@ impl Sources<'_> {
             pending = holder.open(findings.is_empty()).await;
         }
         match pending {
-            Ok(None) => return CHECK_EVERY,
+            Ok(None) => return Next::After(CHECK_EVERY),
             Ok(cause) => findings.waiting = cause.map(Into::into),
             Err(error) => findings.refuse("source".to_owned(), &error),
         }
-        2 * LOOK_AGAIN
+        Next::After(2 * LOOK_AGAIN)
     }
 
     /// Holds the pods of a `Single` that another member may start. Returns the cause of a wait.

@@ -25,15 +25,8 @@ use self::{
     pods::PodCheck,
     report::{HostNames, Outcome, Surroundings},
 };
-use super::{
-    ledger::Ledger,
-    objects::{
-        autoscalers::Autoscalers, inventories::Inventories, live::Live, pod_lists::PodLists,
-    },
-    state::{Workloads, copy::start::Pods},
-    stores::Stores,
-};
-use crate::{cluster::Cluster, replicate::witness::OwnMember as _};
+use super::{state::copy::start::Pods, stores::Stores};
+use crate::{cluster::agenda::Next, replicate::witness::OwnMember as _};
 
 pub(super) struct Reporter<'a> {
     pub(super) stores: &'a Stores<'a>,
@@ -42,15 +35,15 @@ pub(super) struct Reporter<'a> {
 }
 
 impl Reporter<'_> {
-    /// Reports a placement that a round has applied, with the `warnings` about its specification. Returns whether its pods are to be checked again
-    /// although nothing changes.
+    /// Reports a placement that a round has applied, with the `warnings` about its specification. Returns when its findings or
+    /// its pods need another look.
     pub(super) async fn applied(
         &self,
         key: &WorkloadKey,
         placement: &AssignedPlacement,
         findings: &Findings,
         warnings: Vec<String>,
-    ) -> bool {
+    ) -> Next {
         let mut health = self.assess(key, placement);
         if health.phase == PlacementPhase::Failed {
             health = self.assess_with(key, placement, &self.slow_starters(key).await);
@@ -81,7 +74,10 @@ impl Reporter<'_> {
                 warnings,
             },
         );
-        pods.is_due_again
+        match findings.next(pods.is_due_again) {
+            Next::After(wait) if pods.is_due_again => Next::After(wait + self.crowding()),
+            next => next,
+        }
     }
 
     /// Reports a refusal, and the notice of a guest.
