@@ -11,13 +11,12 @@
 //! | [`requests`] | carries out votes, revocations, invitations and other requests, and answers the CLI's questions |
 //!
 //! Each module compares the API server's objects with the ledger and proposes the difference; none keeps events.
-//! They share [`convert`] for the types of the CRDs, [`level`] for the federation's level, and [`answered`] for the pause
-//! before a rejected command is proposed again.
+//! They share [`convert`] for the types of the CRDs and [`level`] for the federation's level.
 //!
 //! Not here: status, except that of rules and quotas. `report` writes the status of a workload; it receives the problems of objects through
 //! [`problems`].
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use hanse_core::{
     command::Attributes,
@@ -29,9 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     member::{description, kinds},
-    requests::{
-        inspections, invitations, motions, questions, revocation, timings, workload_requests,
-    },
+    requests::{inspections, invitations, questions},
     workloads::{definitions::Definitions, readers, sealing::Sealing},
 };
 use crate::{
@@ -41,7 +38,6 @@ use crate::{
     uplink::Uplink,
 };
 
-mod answered;
 mod convert;
 #[cfg(test)]
 pub(crate) mod fixture;
@@ -71,6 +67,10 @@ pub use workloads::{gitops::Divergence, readers::CircleReaders};
 pub use self::{member::terms::TermsSender as TermsKept, problems::Problem as Fault};
 #[doc(hidden)]
 pub type Faults = Problems<WorkloadKey>;
+
+/// The pause before a rejected, unchanged command is proposed again. Each rejection is an entry of the log too, but its reason, such as
+/// a full table, may go away.
+const PROPOSE_AGAIN: Duration = Duration::from_mins(1);
 
 /// What is known of all observed objects: their problems, and what the ledger has of them.
 #[derive(Debug, Clone, Default)]
@@ -137,12 +137,7 @@ pub async fn run(
             &sealing.circles,
             &problems.readers
         ))),
-        Box::pin(motions::run(cluster, uplink, &local.federations, stop)),
-        stop.run_until_cancelled(Box::pin(workload_requests::run(
-            cluster,
-            uplink,
-            &local.workloads
-        ))),
+        Box::pin(requests::run(cluster, uplink, local, problems, stop)),
         stop.run_until_cancelled(Box::pin(rejoins::run(uplink))),
         Box::pin(standards::run(cluster, uplink, stop)),
         stop.run_until_cancelled(Box::pin(usage::run(
@@ -164,8 +159,6 @@ pub async fn run(
         kinds::run(&cluster.client, uplink, &definitions, stop),
         stop.run_until_cancelled(rights::run(&cluster.client, uplink, definitions.changes())),
         hosting_policy::run(uplink, &local.policies, terms, stop),
-        revocation::run(uplink, &local.members, &problems.members, stop),
-        timings::run(cluster, uplink, &local.federations, &problems.timings, stop),
         Box::pin(invitations::run(cluster, uplink, stop)),
         Box::pin(inspections::run(cluster, uplink, stop)),
         Box::pin(questions::run(

@@ -9,13 +9,57 @@
 //! | [`invitations`] | `Secret`s through which the CLI asks for an invitation | `Invite` |
 //! | [`questions`], [`checkup`] | `ConfigMap`s through which the CLI asks for an explanation, a simulation or a check | nothing |
 //! | [`inspections`] | `Inspection`s through which the CLI reads pods and logs in hosts | nothing |
+//!
+//! The first four modules share the loop in [`annotations`].
 
+mod annotations;
 mod checkup;
 mod evidence;
 pub(super) mod inspections;
 pub(super) mod invitations;
-pub(super) mod motions;
+mod motions;
 pub(super) mod questions;
-pub(super) mod revocation;
-pub(super) mod timings;
-pub(super) mod workload_requests;
+mod revocation;
+mod timings;
+mod workload_requests;
+
+use tokio_util::sync::CancellationToken;
+
+use self::annotations::serve;
+use super::AllProblems;
+use crate::{
+    cluster::{Cluster, Local},
+    uplink::Uplink,
+};
+
+/// Handles the requests in annotations until `stop`.
+pub(super) async fn run(
+    cluster: &Cluster,
+    uplink: &Uplink,
+    local: &Local,
+    problems: &AllProblems,
+    stop: &CancellationToken,
+) {
+    let about_workloads = workload_requests::WorkloadRequests { cluster, uplink };
+    let votes = motions::Votes {
+        cluster,
+        uplink,
+        federations: &local.federations,
+    };
+    let timings = timings::TimingRequests {
+        cluster,
+        uplink,
+        problems: &problems.timings,
+    };
+    let revocations = revocation::Revocations {
+        cluster,
+        uplink,
+        problems: &problems.members,
+    };
+    tokio::join!(
+        serve(about_workloads, &local.workloads, stop),
+        serve(votes, &local.federations, stop),
+        serve(timings, &local.federations, stop),
+        serve(revocations, &local.members, stop),
+    );
+}

@@ -22,7 +22,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{answered::PROPOSE_AGAIN, level::level};
+use super::{PROPOSE_AGAIN, level::level};
 use crate::{
     cluster::{CallError, Cluster, Failures, applying, optional, watched::Watched, watching},
     uplink::Uplink,

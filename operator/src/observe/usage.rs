@@ -36,7 +36,7 @@ use tokio::{
 use tracing::warn;
 
 use super::{
-    answered::PROPOSE_AGAIN,
+    PROPOSE_AGAIN,
     member::capacity::{NOT_ENDED, events},
 };
 use crate::{

@@ -24,7 +24,7 @@ use super::terms::{Publication, TermsSender};
 use crate::{
     cluster::watched::Watched,
     observe::{
-        answered::PROPOSE_AGAIN,
+        PROPOSE_AGAIN,
         level::{changes, level},
     },
     uplink::Uplink,

@@ -18,9 +18,9 @@ use hanse_core::{
 use hanse_crds::{Federation, names};
 use kube::{Api, ResourceExt, api::Patch};
 use serde_json::json;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tokio_util::sync::CancellationToken;
+use tokio::time::{sleep, timeout};
 
+use super::annotations::{Handler, Request, Verdict};
 use crate::{
     cluster::{Cluster, merging, optional, watched::Watched},
     replicate::shunned::PETITION_EVERY,
@@ -30,55 +30,61 @@ use crate::{
 /// The height in the status is written every five seconds at least.
 const STATUS_WITHIN: Duration = Duration::from_secs(8);
 
-/// Observes until `stop`.
-pub(in crate::observe) async fn run(
-    cluster: &Cluster,
-    uplink: &Uplink,
-    federations: &Watched<Federation>,
-    stop: &CancellationToken,
-) {
-    let mut changes = federations.version();
-    let voting = async {
-        loop {
-            changes.mark_unchanged();
-            let Some(Ok(object)) =
-                federations.get(&(String::new(), names::FEDERATION_NAME.to_owned()))
-            else {
-                let _ = changes.changed().await;
-                continue;
-            };
-            let again = Instant::now() + PETITION_EVERY / 2;
-            let mut is_open = false;
-            for (name, value) in object.annotations() {
-                let Some(request) =
-                    parse(name, value).or_else(|| parse_erasure(cluster, name, value))
-                else {
-                    continue;
-                };
-                is_open = true;
-                let outcome = match request {
-                    Ok(command) => vote(cluster, uplink, name, command).await,
-                    Err(error) => Some(Err(error.to_string())),
-                };
-                if let Some(outcome) = outcome {
-                    answer(cluster, federations, name, value, outcome).await;
-                }
-            }
-            if is_open {
-                sleep_until(again).await;
-            } else {
-                let _ = changes.changed().await;
-            }
-        }
-    };
-    stop.run_until_cancelled(voting).await;
+pub(super) struct Votes<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) uplink: &'a Uplink,
+    pub(super) federations: &'a Watched<Federation>,
 }
 
-/// The command that an annotation asks for; `None` if it is no open vote.
+impl Handler for Votes<'_> {
+    type Object = Federation;
+
+    fn api(&self, _: &str) -> Api<Federation> {
+        Api::all(self.cluster.client.clone())
+    }
+
+    fn is_request(&self, object: &Federation, annotation: &str, text: &str) -> bool {
+        object.name_any() == names::FEDERATION_NAME && self.command(annotation, text).is_some()
+    }
+
+    async fn decide(&self, _: &Federation, Request { annotation, text }: &Request) -> Verdict {
+        let again = Verdict::again_after(PETITION_EVERY / 2);
+        let outcome = match self.command(annotation, text) {
+            Some(Ok(command)) => vote(self.cluster, self.uplink, annotation, command).await,
+            Some(Err(error)) => Some(Err(error.to_string())),
+            None => None,
+        };
+        match outcome {
+            Some(Ok(index)) if self.status_reaches(index).await => Verdict::Final(Ok(())),
+            Some(Err(why)) => Verdict::Final(Err(why)),
+            // The vote is cast again, which changes nothing.
+            Some(Ok(_)) | None => again,
+        }
+    }
+
+    fn companion(request: &Request) -> Option<String> {
+        Some(objection_to(&request.annotation))
+    }
+}
+
+impl Votes<'_> {
+    fn command(&self, annotation: &str, text: &str) -> Option<Result<Command, ParseIdError>> {
+        parse(annotation, text).or_else(|| parse_erasure(self.cluster, annotation, text))
+    }
+
+    /// Waits until the status has the entry at `index`, because the CLI reads the outcome from the status.
+    async fn status_reaches(&self, index: u64) -> bool {
+        let key = (String::new(), names::FEDERATION_NAME.to_owned());
+        let height = || self.federations.get(&key)?.ok()?.status.as_ref()?.height;
+        let mut changes = self.federations.version();
+        let reached = changes.wait_for(|_| height() >= Some(index.cast_signed()));
+        timeout(STATUS_WITHIN, reached).await.is_ok()
+    }
+}
+
+/// The command that an annotation asks for; `None` if it is no vote.
 fn parse(name: &str, value: &str) -> Option<Result<Command, ParseIdError>> {
-    let (verb, owner) = name
-        .split_once(names::VOTE_INFIX)
-        .filter(|_| !value.starts_with(names::VOTE_REJECTED))?;
+    let (verb, owner) = name.split_once(names::VOTE_INFIX)?;
     let withdraws = value == names::VOTE_WITHDRAWN;
     let action = match verb {
         "endorse" if withdraws || value == names::TRUE => Ok(Action::Endorse),
@@ -105,9 +111,7 @@ fn parse_erasure(
     name: &str,
     value: &str,
 ) -> Option<Result<Command, ParseIdError>> {
-    let member = name
-        .strip_prefix(names::ERASE_PREFIX)
-        .filter(|_| !value.starts_with(names::VOTE_REJECTED))?;
+    let member = name.strip_prefix(names::ERASE_PREFIX)?;
     Some(member.parse().and_then(|member| {
         let workload = format!("{}/{value}", cluster.owner).parse()?;
         Ok(Command::EraseCopy { workload, member })
@@ -179,64 +183,5 @@ async fn propose(uplink: &Uplink, command: Command) -> Option<Result<u64, String
     {
         Outcome::Accepted { index } => Some(Ok(index)),
         Outcome::Rejected { rejection } => Some(Err(rejection.to_string())),
-    }
-}
-
-/// Removes the annotation `name` or writes the rejection into it, unless its user has changed it meanwhile.
-async fn answer(
-    cluster: &Cluster,
-    federations: &Watched<Federation>,
-    name: &str,
-    asked: &str,
-    outcome: Result<u64, String>,
-) {
-    // The CLI reads the outcome from the status.
-    let shows_outcome = |object: &Federation| {
-        object
-            .status
-            .as_ref()
-            .and_then(|status| status.height)
-            .map(i64::cast_unsigned)
-            >= outcome.as_ref().ok().copied()
-    };
-    let mut changes = federations.version();
-    if timeout(
-        STATUS_WITHIN,
-        changes.wait_for(|_| {
-            federations
-                .all()
-                .iter()
-                .flat_map(|(_, read)| read)
-                .any(|object| shows_outcome(object))
-        }),
-    )
-    .await
-    .is_err()
-    {
-        return;
-    }
-    let api: Api<Federation> = Api::all(cluster.client.clone());
-    let Ok(Some(object)) = optional(api.get(names::FEDERATION_NAME)).await else {
-        return;
-    };
-    if object
-        .annotations()
-        .get(name)
-        .is_none_or(|value| value != asked)
-    {
-        return;
-    }
-    let value = outcome
-        .err()
-        .map(|why| format!("{}{}", names::VOTE_REJECTED, bounded(&why)));
-    let objection = objection_to(name);
-    let patch = Patch::Merge(
-        json!({"metadata": {"resourceVersion": object.resource_version(), "annotations": {name: value, objection: null}}}),
-    );
-    // After a failure the vote is cast again, which changes nothing.
-    if let Ok(Some(answered)) =
-        optional(api.patch(names::FEDERATION_NAME, &merging(), &patch)).await
-    {
-        federations.put(answered);
     }
 }

@@ -1,5 +1,7 @@
 //! Revoking a member: the annotation `hanse.dev/revoke: "true"` on another cluster's `Member` object.
 
+use std::time::Duration;
+
 use hanse_core::{
     command::Command,
     id::MemberName,
@@ -7,103 +9,76 @@ use hanse_core::{
     state::{Lease, Outcome},
 };
 use hanse_crds::{Member, condition::REVOCATION_REJECTED, names};
-use kube::ResourceExt;
-use tokio_util::sync::CancellationToken;
+use kube::{Api, ResourceExt};
 
+use super::annotations::{Handler, Request, Verdict};
 use crate::{
-    cluster::{
-        agenda::{Agenda, Next},
-        watched::{ObjectKey, Watched},
-    },
+    cluster::Cluster,
     observe::{
-        answered::{AnsweredRequests, PROPOSE_AGAIN},
+        PROPOSE_AGAIN,
         problems::{Problem, Problems},
     },
     uplink::Uplink,
 };
 
-/// Observes until `stop`.
-pub(in crate::observe) async fn run(
-    uplink: &Uplink,
-    members: &Watched<Member>,
-    problems: &Problems<MemberName>,
-    stop: &CancellationToken,
-) {
-    let agenda = Agenda::new();
-    let answered = AnsweredRequests::default();
-    members.completed().await;
-    members.tell(&agenda);
-    agenda
-        .work(4, stop, |key| {
-            round(uplink, members, problems, &answered, key)
-        })
-        .await;
+/// The time between two looks for the first slice: about one heartbeat.
+const AWAIT_SLICE: Duration = Duration::from_secs(1);
+
+pub(super) struct Revocations<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) uplink: &'a Uplink,
+    pub(super) problems: &'a Problems<MemberName>,
 }
 
-async fn round(
-    uplink: &Uplink,
-    members: &Watched<Member>,
-    problems: &Problems<MemberName>,
-    answered: &AnsweredRequests<MemberName>,
-    key: ObjectKey,
-) -> Next {
-    let Some(Ok(object)) = members.get(&key) else {
-        return Next::Done;
-    };
-    if let Some(member) = without_request(&object) {
-        problems.set(&member, None);
-        answered.remove(&member);
+impl Handler for Revocations<'_> {
+    type Object = Member;
+
+    fn api(&self, _: &str) -> Api<Member> {
+        Api::all(self.cluster.client.clone())
     }
-    if !requests_revocation(&object) {
-        return Next::Done;
+
+    fn is_request(&self, object: &Member, annotation: &str, text: &str) -> bool {
+        let slice = self.uplink.slice().borrow().clone();
+        (annotation, text) == (names::REVOKE_ANNOTATION, names::TRUE)
+            && object.labels().contains_key(names::MIRRORED_LABEL)
+            && slice.is_none_or(|slice| to_revoke(object, &slice).is_some())
     }
-    let Some(slice) = uplink.slice().borrow().clone() else {
-        return Next::Retry;
-    };
-    let Some(member) = to_revoke(&object, &slice) else {
-        return Next::Done;
-    };
-    let request = object.uid().unwrap_or_default();
-    if let Some(wait) = answered.wait(&member, &request) {
-        return Next::After(wait);
-    }
-    let command = Command::Revoke {
-        member: member.clone(),
-    };
-    match uplink.propose(command).await {
-        Ok(Outcome::Accepted { .. }) => {
-            tracing::info!(%member, "revoked");
-            problems.set(&member, None);
-            answered.remove(&member);
-            Next::Done
+
+    /// The annotation stays. It is no request any more once the slice shows the revocation.
+    async fn decide(&self, object: &Member, _: &Request) -> Verdict {
+        let slice = self.uplink.slice().borrow().clone();
+        let Some(member) = slice.and_then(|slice| to_revoke(object, &slice)) else {
+            return Verdict::again_after(AWAIT_SLICE);
+        };
+        let command = Command::Revoke {
+            member: member.clone(),
+        };
+        match self.uplink.propose(command).await {
+            Ok(Outcome::Accepted { .. }) => {
+                tracing::info!(%member, "revoked");
+                self.problems.set(&member, None);
+            }
+            Ok(Outcome::Rejected { rejection }) => {
+                tracing::warn!(%member, %rejection, "the ledger rejected the revocation");
+                let problem = Problem {
+                    generation: object.metadata.generation,
+                    reason: REVOCATION_REJECTED,
+                    message: format!(
+                        "the ledger rejected the revocation of this member: {rejection}"
+                    ),
+                };
+                self.problems.set(&member, Some(problem));
+            }
+            Err(_) => {}
         }
-        Ok(Outcome::Rejected { rejection }) => {
-            tracing::warn!(%member, %rejection, "the ledger rejected the revocation");
-            let problem = Problem {
-                generation: object.metadata.generation,
-                reason: REVOCATION_REJECTED,
-                message: format!("the ledger rejected the revocation of this member: {rejection}"),
-            };
-            problems.set(&member, Some(problem));
-            answered.add(&member, &request);
-            Next::After(PROPOSE_AGAIN)
-        }
-        Err(_) => Next::Done,
+        Verdict::again_after(PROPOSE_AGAIN)
     }
-}
 
-/// The member whose mirrored row does not request its revocation, or no longer does.
-fn without_request(object: &Member) -> Option<MemberName> {
-    let mirrored = object.labels().contains_key(names::MIRRORED_LABEL);
-    (mirrored && !requests_revocation(object)).then(|| object.name_any().parse().ok())?
-}
-
-fn requests_revocation(object: &Member) -> bool {
-    object
-        .annotations()
-        .get(names::REVOKE_ANNOTATION)
-        .map(String::as_str)
-        == Some(names::TRUE)
+    fn forget(&self, name: &str) {
+        if let Ok(member) = name.parse() {
+            self.problems.set(&member, None);
+        }
+    }
 }
 
 /// The member to revoke. Only a row that mirrors another cluster requests a revocation, and only until the ledger has
@@ -153,23 +128,6 @@ mod tests {
                 to_revoke(&row("beta-1", true), &after),
             ],
             [Some(name), None, None, None]
-        );
-    }
-
-    #[test]
-    fn a_request_that_was_withdrawn_clears_what_the_ledger_said_to_it() {
-        let name: MemberName = "beta-1".parse().unwrap();
-        let mut requested = row("beta-1", true);
-        requested
-            .annotations_mut()
-            .insert(names::REVOKE_ANNOTATION.into(), names::TRUE.into());
-        assert_eq!(
-            [
-                without_request(&row("beta-1", true)),
-                without_request(&requested),
-                without_request(&row("beta-1", false))
-            ],
-            [Some(name), None, None]
         );
     }
 }

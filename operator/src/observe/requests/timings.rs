@@ -7,165 +7,74 @@
 
 use hanse_core::{command::Command, state::Outcome, timings::Timings};
 use hanse_crds::{Federation, names};
-use kube::{Api, ResourceExt, api::Patch};
-use parking_lot::Mutex;
-use serde_json::json;
-use tokio_util::sync::CancellationToken;
+use kube::Api;
 
+use super::annotations::{Handler, Request, Verdict};
 use crate::{
-    cluster::{
-        CallError, Cluster,
-        agenda::{Agenda, Next},
-        merging, optional,
-        watched::{ObjectKey, Watched},
-    },
+    cluster::Cluster,
     observe::{
-        answered::{AnsweredRequests, PROPOSE_AGAIN},
+        PROPOSE_AGAIN,
         problems::{Problem, Problems},
     },
     uplink::Uplink,
 };
 
-/// How often the removal of a request is tried while the object changes at the same time.
-const REMOVALS: usize = 8;
-
-/// Observes until `stop`.
-pub(in crate::observe) async fn run(
-    cluster: &Cluster,
-    uplink: &Uplink,
-    federations: &Watched<Federation>,
-    problems: &Problems<()>,
-    stop: &CancellationToken,
-) {
-    let agenda = Agenda::new();
-    let rejected = AnsweredRequests::default();
-    let accepted = Mutex::default();
-    federations.completed().await;
-    federations.tell(&agenda);
-    agenda
-        .work(1, stop, |key| {
-            let round = Round {
-                cluster,
-                uplink,
-                federations,
-                problems,
-                rejected: &rejected,
-                accepted: &accepted,
-            };
-            async move { round.run(key).await }
-        })
-        .await;
+pub(super) struct TimingRequests<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) uplink: &'a Uplink,
+    pub(super) problems: &'a Problems<()>,
 }
 
-/// The inputs of one round.
-struct Round<'a> {
-    cluster: &'a Cluster,
-    uplink: &'a Uplink,
-    federations: &'a Watched<Federation>,
-    problems: &'a Problems<()>,
-    rejected: &'a AnsweredRequests<()>,
-    /// The request that the ledger accepted and that is still to be removed. It is not proposed again: another cluster may
-    /// have asked for other timings since.
-    accepted: &'a Mutex<Option<String>>,
-}
+impl Handler for TimingRequests<'_> {
+    type Object = Federation;
 
-impl Round<'_> {
-    async fn run(&self, key: ObjectKey) -> Next {
-        let Some(Ok(object)) = self.federations.get(&key) else {
-            return Next::Done;
+    fn api(&self, _: &str) -> Api<Federation> {
+        Api::all(self.cluster.client.clone())
+    }
+
+    fn is_request(&self, _: &Federation, annotation: &str, _: &str) -> bool {
+        annotation == names::TIMINGS_ANNOTATION
+    }
+
+    async fn decide(&self, object: &Federation, Request { text, .. }: &Request) -> Verdict {
+        let timings = match parse(text) {
+            Ok(timings) => timings,
+            Err(message) => return self.object_to(object, "TimingsUnreadable", message),
         };
-        let Some(asked) = object.annotations().get(names::TIMINGS_ANNOTATION) else {
-            self.problems.set(&(), None);
-            self.rejected.remove(&());
-            *self.accepted.lock() = None;
-            return Next::Done;
-        };
-        if self.accepted.lock().as_ref() == Some(asked) {
-            return self.remove_request(&object.name_any(), asked).await;
-        }
-        if let Some(wait) = self.rejected.wait(&(), asked) {
-            return Next::After(wait);
-        }
-        match parse(asked) {
-            Ok(timings) => self.propose(&object, asked, timings).await,
-            Err(message) => {
-                self.set_problem(&object, "TimingsUnreadable", message);
-                Next::Done
+        match self.uplink.propose(Command::SetTimings { timings }).await {
+            Ok(Outcome::Accepted { .. }) => {
+                let (lease, heartbeat) = (timings.lease(), timings.heartbeat());
+                tracing::info!(
+                    ?lease,
+                    ?heartbeat,
+                    "the ledger accepted the federation's new timings"
+                );
+                self.problems.set(&(), None);
+                Verdict::Final(Ok(()))
             }
+            Ok(Outcome::Rejected { rejection }) => {
+                tracing::warn!(%rejection, "the ledger rejected the federation's new timings");
+                let message = format!("the ledger rejected the timings '{text}': {rejection}");
+                self.object_to(object, "TimingsRejected", message)
+            }
+            Err(_) => Verdict::again_after(PROPOSE_AGAIN),
         }
     }
 
-    fn set_problem(&self, object: &Federation, reason: &'static str, message: String) {
+    fn forget(&self, _: &str) {
+        self.problems.set(&(), None);
+    }
+}
+
+impl TimingRequests<'_> {
+    fn object_to(&self, object: &Federation, reason: &'static str, message: String) -> Verdict {
         let problem = Problem {
             generation: object.metadata.generation,
             reason,
             message,
         };
         self.problems.set(&(), Some(problem));
-    }
-
-    async fn propose(&self, object: &Federation, asked: &str, timings: Timings) -> Next {
-        match self.uplink.propose(Command::SetTimings { timings }).await {
-            Ok(Outcome::Accepted { .. }) => {
-                tracing::info!(
-                    lease = ?timings.lease(),
-                    heartbeat = ?timings.heartbeat(),
-                    "the ledger accepted the federation's new timings"
-                );
-                self.problems.set(&(), None);
-                *self.accepted.lock() = Some(asked.to_owned());
-                self.remove_request(&object.name_any(), asked).await
-            }
-            Ok(Outcome::Rejected { rejection }) => {
-                tracing::warn!(%rejection, "the ledger rejected the federation's new timings");
-                let message = format!("the ledger rejected the timings '{asked}': {rejection}");
-                self.set_problem(object, "TimingsRejected", message);
-                self.rejected.add(&(), asked);
-                Next::After(PROPOSE_AGAIN)
-            }
-            Err(_) => Next::Done,
-        }
-    }
-
-    /// Removes the accepted request. A request written meanwhile stays and is handled on its own.
-    async fn remove_request(&self, name: &str, asked: &str) -> Next {
-        let api: Api<Federation> = Api::all(self.cluster.client.clone());
-        for _ in 0..REMOVALS {
-            match self.try_remove(&api, name, asked).await {
-                Ok(()) => return Next::Done,
-                // The status of this object changes with every entry of the ledger.
-                Err(CallError::Conflict) => {}
-                Err(error) => {
-                    tracing::debug!(%error, "cannot remove the request for new timings, retrying");
-                    return Next::Retry;
-                }
-            }
-        }
-        Next::Retry
-    }
-
-    async fn try_remove(
-        &self,
-        api: &Api<Federation>,
-        name: &str,
-        asked: &str,
-    ) -> Result<(), CallError> {
-        let Some(object) = optional(api.get(name)).await? else {
-            return Ok(());
-        };
-        let stands = object.annotations().get(names::TIMINGS_ANNOTATION);
-        if stands.map(String::as_str) != Some(asked) {
-            return Ok(());
-        }
-        let patch = json!({"metadata": {
-            "resourceVersion": object.metadata.resource_version,
-            "annotations": {names::TIMINGS_ANNOTATION: null},
-        }});
-        let removed = optional(api.patch(name, &merging(), &Patch::Merge(&patch))).await?;
-        removed
-            .into_iter()
-            .for_each(|object| self.federations.put(object));
-        Ok(())
+        Verdict::again_after(PROPOSE_AGAIN)
     }
 }
 

@@ -27,7 +27,7 @@ use crate::{
         agenda::{Agenda, Next},
         watched::ObjectKey,
     },
-    observe::answered::PROPOSE_AGAIN,
+    observe::PROPOSE_AGAIN,
 };
 
 const WERE_IN_CLEAR: &str = "its Secrets are sealed now. Until now every voter could read them, and older backups still hold them: change their values";

@@ -28,7 +28,7 @@ use crate::{
         watched::ObjectKey,
     },
     observe::{
-        answered::PROPOSE_AGAIN,
+        PROPOSE_AGAIN,
         problems::{Accepted, Problem, Problems},
     },
     seal::SealError,
