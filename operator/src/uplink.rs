@@ -15,7 +15,7 @@
 //! - [`feed`]: the newest slice, assembled from the updates that streams send.
 //! - [`proofs`]: what most voters signed, and whether this member is told the same.
 //! - [`certify`]: facts that most voters confirm. [`leader`]: whether a lease comes from the elected leader. [`seats`]: the voters'
-//!   addresses, whatever the leader says.
+//!   addresses, whatever the leader says. [`certificates`]: the open requests about many rows.
 //! - [`standing`]: publishes whether it is attached, and when its lease ends.
 //! - [`failsafe`]: exchanges promises while no leader answers. [`permits`]: how long workloads may run on them.
 //! - [`remember`]: stores that and the end of the lease for the next process.
@@ -29,6 +29,7 @@
 
 mod attach;
 mod calls;
+mod certificates;
 mod certify;
 mod commands;
 mod failsafe;
@@ -48,6 +49,7 @@ mod task;
 
 pub use attach::{LocalVoter, UplinkSettings};
 pub use calls::AskedTrial;
+pub(crate) use certificates::{Certificates, Confirmations};
 pub use certify::Uncertified;
 pub(crate) use failsafe::keep_promising;
 pub use feed::voters_of;

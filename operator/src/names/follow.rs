@@ -6,11 +6,6 @@ use std::{
     time::Duration,
 };
 
-use futures::{
-    FutureExt as _, StreamExt as _,
-    future::{BoxFuture, join_all},
-    stream::FuturesUnordered,
-};
 use hanse_core::{
     id::{FederationId, WorkloadKey},
     per_host::changed_keys,
@@ -21,14 +16,14 @@ use hanse_core::{
 use imbl::OrdMap;
 use tokio::{
     sync::watch,
-    time::{MissedTickBehavior, interval, sleep},
+    time::{MissedTickBehavior, interval},
 };
 
 use super::{catalog::Catalog, probes::Probes, verify::Check, zones::name_servers};
-use crate::{settings::Settings, uplink::Uplink};
-
-/// The pause after a request that got no certificate.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+use crate::{
+    settings::Settings,
+    uplink::{Certificates, Uplink},
+};
 
 /// The time between two looks at the hosts that run on without a leader.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -50,8 +45,7 @@ pub(crate) async fn follow(
         told: OrdMap::new(),
         believed: BTreeMap::new(),
         doubted: BTreeMap::new(),
-        asked: BTreeSet::new(),
-        requests: FuturesUnordered::new(),
+        certificates: Certificates::new(uplink),
         running_on: BTreeSet::new(),
     };
     tokio::select! {
@@ -71,11 +65,9 @@ struct Follower<'a> {
     believed: BTreeMap<WorkloadKey, Routed>,
     /// The claims of the told rows that are not believed.
     doubted: BTreeMap<WorkloadKey, Claim>,
-    /// The workloads with an open request for certificates. No other change waits for these.
-    asked: BTreeSet<WorkloadKey>,
     /// The workloads whose hosts are known to run on, while this member's lease is nearly over.
     running_on: BTreeSet<WorkloadKey>,
-    requests: FuturesUnordered<BoxFuture<'a, (WorkloadKey, Vec<Statement>)>>,
+    certificates: Certificates<'a, WorkloadKey>,
 }
 
 impl Follower<'_> {
@@ -93,10 +85,7 @@ impl Follower<'_> {
                         self.take(&slice);
                     }
                 }
-                Some((key, certified)) = self.requests.next() => {
-                    self.asked.remove(&key);
-                    self.refresh(&key, &certified);
-                }
+                Some((key, answer)) = self.certificates.answer() => self.refresh(&key, &answer.certified),
                 workloads = self.probes.changed() => for key in &workloads {
                     self.refresh(key, &[]);
                 },
@@ -160,10 +149,7 @@ impl Follower<'_> {
             .told
             .get(key)
             .and_then(|told| check.believe(told, self.believed.get(key)));
-        if !check.missing.is_empty() && self.asked.insert(key.clone()) {
-            self.requests
-                .push(certify(self.uplink, key.clone(), check.missing).boxed());
-        }
+        self.certificates.ask(key.clone(), check.missing);
         let told = self.told.get(key).filter(|_| row.is_none());
         self.doubt(key, told.map(|told| told.claim.clone()));
         self.list(key.clone(), row);
@@ -233,26 +219,4 @@ impl Follower<'_> {
         }
         self.believed.insert(key, row);
     }
-}
-
-/// The statements that got a certificate.
-async fn certify(
-    uplink: &Uplink,
-    key: WorkloadKey,
-    statements: Vec<Statement>,
-) -> (WorkloadKey, Vec<Statement>) {
-    let requests: Vec<_> = statements
-        .iter()
-        .map(|it| uplink.certify(it.clone()))
-        .collect();
-    let results = join_all(requests).await;
-    let certified: Vec<_> = statements
-        .into_iter()
-        .zip(results)
-        .filter_map(|(it, result)| result.is_ok().then_some(it))
-        .collect();
-    if certified.is_empty() {
-        sleep(ASK_AGAIN).await;
-    }
-    (key, certified)
 }

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use futures::{FutureExt as _, future::join_all};
+use futures::FutureExt as _;
 use hanse_core::{
     gateway::{Export, Peer, Peers, Tenant, View},
     grant::Grant,
@@ -22,11 +22,11 @@ use tokio::time::{Instant, sleep};
 use crate::{
     cluster::{Cluster, agenda::Agenda},
     observe::Terms,
-    uplink::{Uncertified, Uplink},
+    uplink::{Certificates, Confirmations, Uplink},
 };
 
-/// The pause before statements without a certificate are sent again.
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+/// The time between two looks at the former hosts.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// How long a former host stays admitted, so that its pods can finish their requests: a usual TTL and grace period.
 const DEPARTURE: Duration = Duration::from_mins(1);
@@ -126,13 +126,13 @@ impl<'a> Views<'a> {
     pub(super) async fn follow(&self, agenda: &Agenda<String>) {
         let (mut slices, mut grants) = (self.uplink.slice(), self.terms.grants.clone());
         let (mut standing, mut was_revoked) = (self.uplink.standing(), false);
-        let mut due = Due::default();
+        let (mut due, mut certificates) = (Due::default(), Certificates::new(self.uplink));
         loop {
             let granted = grants.borrow_and_update().clone();
             let slice = slices.borrow_and_update().clone();
             if let Some((slice, granted)) = slice.zip(granted) {
                 self.take(&slice, &granted, &mut due, agenda);
-                let mut changed = self.certify(&slice, &mut due).await;
+                let mut changed = self.believe(&slice, &mut due, &mut certificates);
                 changed.extend(self.expire_departed(&slice));
                 agenda.mark_all(
                     changed
@@ -140,9 +140,7 @@ impl<'a> Views<'a> {
                         .filter_map(|it| self.namespace_of(it, &granted)),
                 );
             }
-            let is_settled = due.exports.is_empty()
-                && due.peers.is_empty()
-                && self.rows.lock().departed.is_empty();
+            let has_departed = !self.rows.lock().departed.is_empty();
             tokio::select! {
                 true = standing.wait_for(move |it| it.revoked != was_revoked).map(|it| it.is_ok()) => {
                     was_revoked = self.uplink.standing().borrow().revoked;
@@ -151,7 +149,8 @@ impl<'a> Views<'a> {
                 }
                 changed = slices.changed() => if changed.is_err() { return },
                 Ok(()) = grants.changed() => due.namespaces = true,
-                () = sleep(ASK_AGAIN), if !is_settled => {}
+                Some((row, answer)) = certificates.answer() => drop(due.rows.insert(row, answer)),
+                () = sleep(LOOK_EVERY), if has_departed => {}
             }
         }
     }
@@ -164,11 +163,12 @@ impl<'a> Views<'a> {
             .as_ref()
             .map(|it| (it.exports.clone(), it.peers.clone()))
             .unwrap_or_default();
-        due.exports
-            .extend(changed_keys(&exports, &slice.exports).cloned());
+        for key in changed_keys(&exports, &slice.exports) {
+            due.rows.entry(Row::Export(key.clone())).or_default();
+        }
         for tenant in changed_keys(&peers, &slice.peers) {
             due.namespaces |= peers.contains_key(tenant) != slice.peers.contains_key(tenant);
-            due.peers.insert(tenant.clone());
+            due.rows.entry(Row::Peers(tenant.clone())).or_default();
         }
         let own = |slice: &Slice| takes_part(slice, &self.cluster.member);
         due.namespaces |= before.as_deref().map(own) != Some(own(slice));
@@ -187,103 +187,23 @@ impl<'a> Views<'a> {
         }
     }
 
-    /// Takes over the due rows that get a certificate. Returns their tenants.
-    async fn certify(&self, slice: &Slice, due: &mut Due) -> BTreeSet<Tenant> {
-        let exports = due
-            .exports
-            .iter()
-            .map(|key| self.certify_export(slice, key));
-        let peers = due
-            .peers
-            .iter()
-            .map(|tenant| self.certify_peers(slice, tenant));
-        let (exports, peers): (Vec<_>, Vec<_>) = (exports.collect(), peers.collect());
-        let (exports, peers) = tokio::join!(join_all(exports), join_all(peers));
-        let mut changed = due.peers.clone();
-        changed.extend(due.exports.iter().map(Tenant::of));
-        let (mut exports, mut peers) = (exports.into_iter(), peers.into_iter());
-        due.exports.retain(|_| exports.next() == Some(false));
-        due.peers.retain(|_| peers.next() == Some(false));
-        changed
-    }
-
-    async fn certify_export(&self, slice: &Slice, key: &WorkloadKey) -> bool {
-        let Some(export) = slice.exports.get(key) else {
-            self.rows.lock().exports.remove(key);
-            return true;
-        };
-        let digest = export.digest();
-        let known = self
-            .rows
-            .lock()
-            .exports
-            .get(key)
-            .map(|known| known.digest());
-        let statement = Statement::Export {
-            workload: key.clone(),
-            digest,
-        };
-        let is_certified = known == Some(digest) || self.uplink.certify(statement).await.is_ok();
-        if is_certified {
-            self.rows.lock().exports.insert(key.clone(), export.clone());
-        }
-        is_certified
-    }
-
-    /// A new or changed peer counts only with a certificate. Returns whether all have it.
-    async fn certify_peers(&self, slice: &Slice, tenant: &Tenant) -> bool {
-        let Some(told) = slice.peers.get(tenant) else {
-            self.rows.lock().peers.remove(tenant);
-            return true;
-        };
-        let known = self.rows.lock().peers.get(tenant).cloned();
-        let last = |member: &MemberName| known.as_ref()?.get(member);
-        let checks = told.iter().map(|(member, peer)| {
-            let is_known = last(member).is_some_and(|it| it.gateway == peer.gateway);
-            self.certify_peer(tenant, member, peer, is_known)
-        });
-        let results = join_all(checks.collect::<Vec<_>>()).await;
-        let mut believed = Peers::new();
-        for ((member, peer), result) in told.iter().zip(&results) {
-            let peer = if result.is_ok() {
-                Some(peer)
-            } else {
-                last(member)
-            };
-            believed.extend(peer.map(|it| (member.clone(), it.clone())));
-        }
-        let mut rows = self.rows.lock();
-        for (member, peer) in known
-            .iter()
-            .flatten()
-            .filter(|(it, _)| !told.contains_key(*it))
-        {
-            let key = (tenant.clone(), member.clone());
-            rows.departed
-                .insert(key, (peer.clone(), Instant::now() + DEPARTURE));
-        }
-        if known.is_some() || !results.contains(&Err(Uncertified::Unanswered)) {
-            rows.peers.insert(tenant.clone(), believed);
-        }
-        results.iter().all(Result::is_ok)
-    }
-
-    async fn certify_peer(
+    /// Takes over the certified parts of the due rows, and asks for the other certificates. Returns the tenants of the rows.
+    fn believe(
         &self,
-        tenant: &Tenant,
-        member: &MemberName,
-        peer: &Peer,
-        is_known: bool,
-    ) -> Result<(), Uncertified> {
-        if is_known {
-            return Ok(());
+        slice: &Slice,
+        due: &mut Due,
+        certificates: &mut Certificates<'_, Row>,
+    ) -> BTreeSet<Tenant> {
+        let (mut rows, mut tenants) = (self.rows.lock(), BTreeSet::new());
+        for (row, answer) in std::mem::take(&mut due.rows) {
+            let (tenant, missing) = match &row {
+                Row::Export(key) => (Tenant::of(key), rows.believe_export(slice, key, &answer)),
+                Row::Peers(tenant) => (tenant.clone(), rows.believe_peers(slice, tenant, &answer)),
+            };
+            tenants.insert(tenant);
+            certificates.ask(row, missing);
         }
-        let statement = Statement::Gateway {
-            tenant: tenant.clone(),
-            member: member.clone(),
-            gateway: peer.gateway.clone(),
-        };
-        self.uplink.certify(statement).await
+        tenants
     }
 
     /// Drops the former hosts whose time is up, or that have lost their lease or their gateway. Returns their tenants.
@@ -301,6 +221,71 @@ impl<'a> Views<'a> {
     }
 }
 
+/// Each method returns the statements that still need a certificate.
+impl Rows {
+    fn believe_export(
+        &mut self,
+        slice: &Slice,
+        key: &WorkloadKey,
+        answer: &Confirmations,
+    ) -> Vec<Statement> {
+        let Some(export) = slice.exports.get(key) else {
+            self.exports.remove(key);
+            return Vec::new();
+        };
+        let (workload, digest) = (key.clone(), export.digest());
+        let known = self.exports.get(key).map(|known| known.digest());
+        let statement = Statement::Export { workload, digest };
+        if known != Some(digest) && !answer.certified.contains(&statement) {
+            return vec![statement];
+        }
+        self.exports.insert(key.clone(), export.clone());
+        Vec::new()
+    }
+
+    /// A new or changed peer counts only with a certificate. The first view of a tenant waits for an answer about every peer.
+    fn believe_peers(
+        &mut self,
+        slice: &Slice,
+        tenant: &Tenant,
+        answer: &Confirmations,
+    ) -> Vec<Statement> {
+        let known = self.peers.remove(tenant);
+        let Some(told) = slice.peers.get(tenant) else {
+            return Vec::new();
+        };
+        let (mut believed, mut missing) = (Peers::new(), Vec::new());
+        for (member, peer) in told.iter() {
+            let last = known.as_ref().and_then(|known| known.get(member));
+            let statement = Statement::Gateway {
+                tenant: tenant.clone(),
+                member: member.clone(),
+                gateway: peer.gateway.clone(),
+            };
+            let is_known = last.is_some_and(|last| last.gateway == peer.gateway);
+            if is_known || answer.certified.contains(&statement) {
+                believed.insert(member.clone(), peer.clone());
+            } else {
+                believed.extend(last.map(|last| (member.clone(), last.clone())));
+                missing.push(statement);
+            }
+        }
+        for (member, peer) in known.iter().flatten() {
+            if !told.contains_key(member) {
+                let stay = (peer.clone(), Instant::now() + DEPARTURE);
+                self.departed.insert((tenant.clone(), member.clone()), stay);
+            }
+        }
+        if known.is_some() || missing.iter().all(|it| answer.refused.contains(it)) {
+            self.peers.insert(tenant.clone(), believed);
+        } else {
+            // Nothing of this answer is kept, so the next request is about every peer again.
+            missing.extend_from_slice(&answer.certified);
+        }
+        missing
+    }
+}
+
 /// Whether `member` can be in the leader's rows.
 fn takes_part(slice: &Slice, member: &MemberName) -> bool {
     let row = slice.members.get(member);
@@ -310,11 +295,17 @@ fn takes_part(slice: &Slice, member: &MemberName) -> bool {
 /// On an agenda of namespaces: all namespaces that have objects of the gateway. No namespace has this name.
 pub(super) const ALL: &str = "*";
 
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Row {
+    Export(WorkloadKey),
+    Peers(Tenant),
+}
+
 /// The work left by changes of the slice.
 #[derive(Default)]
 struct Due {
-    exports: BTreeSet<WorkloadKey>,
-    peers: BTreeSet<Tenant>,
+    /// Each row with the answer that has just arrived, if any.
+    rows: BTreeMap<Row, Confirmations>,
     /// Whether tenants have to be mapped to namespaces again.
     namespaces: bool,
 }
