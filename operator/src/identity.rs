@@ -16,6 +16,7 @@ mod file;
 mod kept_lease;
 mod kept_membership;
 mod membership;
+mod own_member;
 
 use std::path::Path;
 
@@ -26,6 +27,7 @@ pub use error::IdentityError;
 pub use kept_lease::KeptLease;
 pub use kept_membership::KeptMembership;
 pub use membership::Membership;
+pub use own_member::OwnMember;
 
 /// The file in the data directory that holds the private key.
 pub const KEY_FILE: &str = "member.key";

@@ -11,7 +11,7 @@
 //! - [`membership`]: carries out what [`hanse_core::quorum`] decides about who votes.
 //! - [`elections`]: when this voter stands for election. [`deposition`]: when it replaces a leader that it still hears. [`challenges`]: when
 //!   a leader heeds a higher term.
-//! - [`witness`]: this voter's keys, mandate and roster. [`facts`], [`certify`]: facts that voters sign, and how a leader collects their
+//! - [`notary`]: this voter's keys, mandate and roster. [`facts`], [`certify`]: facts that voters sign, and how a leader collects their
 //!   signatures. [`shunned`]: voters that are no longer heard. [`erasure`]: wipes Secret values that older entries held in clear.
 //! - [`engine`], [`runtime`]: the consensus engine's types, named once, and the runtime of its tasks.
 //! - [`network`], [`service`], [`wire`]: the calls between voters, their authorization, and their encoding.
@@ -48,6 +48,7 @@ pub mod machine;
 pub mod mark;
 pub mod membership;
 pub mod network;
+mod notary;
 pub mod propose;
 mod recent;
 pub mod runtime;
@@ -60,7 +61,6 @@ mod tail;
 pub mod unfit;
 pub mod volume;
 pub mod wire;
-pub mod witness;
 
 #[cfg(test)]
 mod tests;
@@ -68,3 +68,7 @@ mod tests;
 // The paths of earlier releases.
 #[doc(hidden)]
 pub use crate::{released::seat, uplink};
+#[doc(hidden)]
+pub mod witness {
+    pub use crate::identity::OwnMember;
+}

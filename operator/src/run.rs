@@ -223,7 +223,7 @@ impl Entered {
             tasks.spawn(running);
         }
         let (problem, seat) = watch::channel(None);
-        let known = readiness::Sources { answers, seat };
+        let known = readiness::Signals { answers, seat };
         tasks.spawn(publish_readiness(member.clone(), known, readiness));
         let (ledger_tx, ledger) = watch::channel(None);
         let (older_tx, older) = watch::channel(None);
@@ -385,7 +385,7 @@ async fn probes(
 
 async fn publish_readiness(
     member: Attachment,
-    known: readiness::Sources,
+    known: readiness::Signals,
     readiness: watch::Sender<Readiness>,
 ) -> anyhow::Result<()> {
     readiness::keep(member.uplink, known, readiness, member.stop).await;

@@ -14,16 +14,16 @@
 //! - [`leader`]: the leader's loop, and [`term`], what it decides in one term: expire, renew, fence, plan.
 //! - [`leader_state`]: deadlines and standings: soft state that the loop and the sessions share and that ends with a
 //!   term.
-//! - [`drills`]: what would have no place after a loss.
+//! - [`forecasts`]: what would have no place after a loss.
 //! - [`slices`]: what members receive of the ledger, and [`feed`], who is told when. [`hosts`]: what the leader asks of hosts.
 //! - [`metrics`]: the metrics of this module. [`failovers`]: how long each takes.
 
 mod admission;
 mod batch;
 mod callers;
-mod drills;
 mod failovers;
 mod feed;
+mod forecasts;
 mod founding;
 mod heartbeats;
 mod hosts;

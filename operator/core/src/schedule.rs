@@ -38,7 +38,7 @@ pub use answer::{
     drain::{Drain, drain},
     explain::{Explanation, Verdict, explain},
     simulate::{
-        Change, Difference, Drill, Move, Shortage, SimulateError, Simulation, simulate,
+        Change, Difference, Forecast, Move, Shortage, SimulateError, Simulation, simulate,
         with_shortage,
     },
 };
@@ -59,3 +59,7 @@ pub(crate) use tests::member_row;
 // The names that releases had.
 #[doc(hidden)]
 pub use {history::input::ObserverInput as Seen, soft_state::SoftState as Hearsay};
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use self::Forecast as Drill;

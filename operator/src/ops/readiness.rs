@@ -45,9 +45,13 @@ impl Readiness {
     }
 }
 
-/// What readiness looks at beside the uplink.
+// The name in earlier releases.
+#[doc(hidden)]
+pub use self::Signals as Sources;
+
+/// The inputs of readiness beside the uplink.
 #[derive(Debug, Clone)]
-pub struct Sources {
+pub struct Signals {
     /// When this cluster's API server last answered; `None` without one.
     pub answers: Option<Answers>,
     /// Why this member's replica of the ledger is not open, if it should be.
@@ -94,7 +98,7 @@ fn judge(facts: &Facts) -> Readiness {
 /// Keeps `readiness` up to date until `stop`.
 pub async fn keep(
     uplink: Uplink,
-    known: Sources,
+    known: Signals,
     readiness: watch::Sender<Readiness>,
     stop: CancellationToken,
 ) {

@@ -17,7 +17,7 @@ use super::{facts::Fact, ledger::Ledger, network::attest::are_most_voters};
 impl Ledger {
     /// The keys of this voter's member.
     pub(crate) fn ring(&self) -> Keyring {
-        self.network().witness.member.ring()
+        self.network().notary.member.ring()
     }
 
     /// The key by which this replica knows its member.
@@ -39,7 +39,7 @@ impl Ledger {
         {
             return Some(mandate.clone());
         }
-        let mut mandate = network.witness.votes(term);
+        let mut mandate = network.notary.votes(term);
         if state.level < Level::TRUST {
             return Some(mandate.into());
         }
@@ -48,9 +48,9 @@ impl Ledger {
         if !are_most_voters(&signers(&mandate.certificate.signatures, &message), &state) {
             let canvass = network.canvass(&voters, 0, &Fact::Mandate(mandate.clone()));
             for vote in canvass.of_majority(&state, &message).await?.signatures {
-                network.witness.add_vote(term, vote);
+                network.notary.add_vote(term, vote);
             }
-            mandate = network.witness.votes(term);
+            mandate = network.notary.votes(term);
         }
         mandate.certificate.handovers = state.trust.handovers.iter().cloned().collect();
         Some(last.insert((voters, mandate.into())).1.clone())
@@ -137,7 +137,7 @@ impl Ledger {
         let state = self.state();
         if let Some((_, own)) = state.member_at(self.node()) {
             self.network()
-                .witness
+                .notary
                 .shunned
                 .petition(&state, &own.owner, owner);
         }

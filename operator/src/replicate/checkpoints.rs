@@ -9,8 +9,8 @@ use hanse_core::{
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::{machine::SharedState, witness::OwnMember};
-use crate::environment::blocking;
+use super::machine::SharedState;
+use crate::{environment::blocking, identity::OwnMember};
 
 /// A checkpoint that most voters signed, with the assignments that it is of.
 #[derive(Debug)]

@@ -38,13 +38,14 @@ use super::{
     machine::{Machine, Raft, SharedState},
     mark::Mark,
     network::{Dialer, Network},
+    notary::Notary,
     service::{CallerKey, KnownVoters, RaftService},
     state_store::StateStore,
     unfit::Unfit,
-    witness::{OwnMember, Witness},
 };
 use crate::{
     environment::{Clock, Directory},
+    identity::OwnMember,
     peer::proto::raft::raft_server::RaftServer,
 };
 
@@ -159,7 +160,7 @@ impl Ledger {
             state: state.clone(),
             dialer,
             acknowledged: Acknowledged::default(),
-            witness: Arc::new(Witness::new(
+            notary: Arc::new(Notary::new(
                 federation,
                 node,
                 member.clone(),
@@ -320,7 +321,7 @@ impl Ledger {
             state: self.shared.state.clone(),
             clock: self.shared.clock.clone(),
             known: self.shared.settings.known_voters.clone(),
-            witness: self.shared.network.witness.clone(),
+            notary: self.shared.network.notary.clone(),
             elections: self.shared.elections.clone(),
             deposition: self.shared.deposition.clone(),
             fingerprints: self.shared.fingerprints.clone(),
@@ -477,8 +478,8 @@ impl Ledger {
         self.spawn(elections::beat(engine.clone()));
         let deposition = self.shared.deposition.clone();
         self.spawn(deposition.keep(self.network(), engine.clone()));
-        let (elections, witness) = (self.shared.elections.clone(), self.network().witness);
-        let defends = move || witness.challenges.challenger().is_some();
+        let (elections, notary) = (self.shared.elections.clone(), self.network().notary);
+        let defends = move || notary.challenges.challenger().is_some();
         let shared = Arc::downgrade(&self.shared);
         let stands_last = move || {
             shared

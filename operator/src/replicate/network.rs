@@ -42,8 +42,8 @@ use super::{
     engine::{Snapshot, TypeConfig, Vote, VoterNode},
     fingerprints::{ANSWERS_WITHIN, VERSION},
     machine::SharedState,
+    notary::Notary,
     wire::{self, WireError},
-    witness::Witness,
 };
 use crate::peer::proto::raft::{
     AppendRequest, AppendResponse, FingerprintRequest, FingerprintResponse, SnapshotHeader,
@@ -78,7 +78,7 @@ pub struct Network {
     pub(super) state: SharedState,
     pub(super) dialer: Arc<dyn Dialer>,
     pub(super) acknowledged: Acknowledged,
-    pub(super) witness: Arc<Witness>,
+    pub(super) notary: Arc<Notary>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -137,7 +137,7 @@ impl Line {
             Unreachable::from_string(format!("the {what} of node {to} is not known"))
         };
         let state = self.network.state.latest();
-        if self.network.witness.ignores(&state, self.to) {
+        if self.network.notary.ignores(&state, self.to) {
             return Err(Unreachable::from_string("the voter is shunned"));
         }
         let key = self.key().ok_or_else(|| unknown("key"))?;
@@ -167,8 +167,7 @@ impl Line {
 
     /// `mandate` with the handovers that lead to its voters, as JSON.
     fn presented(&self, mut mandate: Mandate) -> Vec<u8> {
-        mandate.certificate.handovers =
-            self.network.witness.handovers(&self.network.state.latest());
+        mandate.certificate.handovers = self.network.notary.handovers(&self.network.state.latest());
         wire::json(&mandate)
     }
 
@@ -263,7 +262,7 @@ impl Line {
                 .iter()
                 .any(|it| matches!(it.payload, EntryPayload::Membership(_)))
         {
-            request.mandate = self.presented(self.network.witness.votes(term));
+            request.mandate = self.presented(self.network.notary.votes(term));
         }
         request
     }
@@ -297,19 +296,19 @@ impl Line {
             }
         }
         self.followed_in.store(sent.term, Relaxed);
-        self.network.witness.challenges.followed_by(self.to);
+        self.network.notary.challenges.followed_by(self.to);
         Ok(answer)
     }
 
     /// Whether this leader takes over a higher term from the node.
     fn is_heeded(&self) -> bool {
         let Network {
-            witness,
+            notary,
             state,
             from,
             ..
         } = &self.network;
-        witness.challenges.heeds(&state.latest(), *from, self.to)
+        notary.challenges.heeds(&state.latest(), *from, self.to)
     }
 }
 
@@ -355,9 +354,9 @@ impl RaftNetworkV2<TypeConfig> for Line {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let mut client = self.client()?;
-        let (witness, term) = (&self.network.witness, rpc.vote.leader_id.term);
+        let (notary, term) = (&self.network.notary, rpc.vote.leader_id.term);
         let mut request = wire::write_vote_request(self.target(), &rpc);
-        let mandate = witness.votes(term);
+        let mandate = notary.votes(term);
         let message = mandate.message(&self.network.federation);
         request.mandate = self.presented(mandate);
         let answer = self
@@ -368,7 +367,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
             self.key()
                 .is_some_and(|key| it.signers(&message).contains(&key))
         }) {
-            Some(vote) => witness.add_vote(term, vote),
+            Some(vote) => notary.add_vote(term, vote),
             None if answer.granted && self.network.state.latest().level >= Level::TRUST => {
                 return Err(WireError::Missing("signature").into());
             }
@@ -389,7 +388,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
         let mut client = self.client()?;
         let term = rpc.vote.leader_id.term;
         let mut request = wire::write_vote_request(self.target(), &rpc);
-        let key = self.network.witness.member.ring().newest().public();
+        let key = self.network.notary.member.ring().newest().public();
         request.mandate = self.presented(Mandate::new(term, self.network.from, key));
         let answer = self
             .ask(RPCTypes::Vote, option.soft_ttl(), client.pre_vote(request))
@@ -431,7 +430,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
             (snapshot, Certificate::default())
         };
         let header = SnapshotHeader {
-            mandate: self.presented(self.network.witness.votes(term)),
+            mandate: self.presented(self.network.notary.votes(term)),
             certificate: wire::json(&certificate),
             ..wire::write_snapshot_header(Some(self.target()), Some(&vote), &snapshot.meta)
         };

@@ -25,9 +25,9 @@ use super::{
     fingerprints::{ANSWERS_WITHIN, Fingerprints, VERSION},
     machine::{Raft, SharedState},
     network::MAX_MESSAGE_BYTES,
+    notary::Notary,
     unfit::Unfit,
     wire::{self, WireError},
-    witness::Witness,
 };
 use crate::{
     environment::{Clock, blocking},
@@ -72,7 +72,7 @@ pub struct RaftService {
     pub(super) level: Level,
     pub(super) clock: Clock,
     pub(super) known: KnownVoters,
-    pub(super) witness: Arc<Witness>,
+    pub(super) notary: Arc<Notary>,
     pub(super) elections: Elections,
     pub(super) deposition: Deposition,
     pub(super) fingerprints: Fingerprints,
@@ -140,7 +140,7 @@ impl RaftService {
         // A seat is the index of the entry that gave it. A leader that gave its seat up would have no owner to shun.
         let is_given_up =
             seated.is_none() && speaker.0 <= state.index && state.level >= Level::TRUST;
-        if revoked || is_given_up || self.witness.ignores(&state, speaker) {
+        if revoked || is_given_up || self.notary.ignores(&state, speaker) {
             return false;
         }
         let metrics = self.raft.server_metrics();
@@ -192,7 +192,7 @@ impl RaftService {
         }
         let mut answer = wire::write_append_response(&response);
         if let (AppendEntriesResponse::Success, Some(last)) = (response, last) {
-            answer.receipt = self.witness.receipts.issue(term, last);
+            answer.receipt = self.notary.receipts.issue(term, last);
         }
         Ok(answer)
     }
@@ -227,7 +227,7 @@ impl RaftService {
             return Ok(());
         }
         if self.state.latest().level >= Level::TRUST
-            && !self.witness.receipts.is_of_earlier_process(receipt)
+            && !self.notary.receipts.is_of_earlier_process(receipt)
         {
             return Err(self.offence(vote, "this voter never acknowledged that entry"));
         }
@@ -354,7 +354,7 @@ impl RaftApi for RaftService {
             self.elections.begin();
             if let Some(mandate) = mandate {
                 response.attestation =
-                    wire::json(&self.witness.sign(&mandate.message(&self.federation)));
+                    wire::json(&self.notary.sign(&mandate.message(&self.federation)));
             }
         }
         Ok(Response::new(response))
@@ -385,7 +385,7 @@ impl RaftApi for RaftService {
             .owner
             .parse()
             .map_err(|_| Status::invalid_argument("no name of an owner"))?;
-        self.witness.shunned.petition(&state, &member.owner, owner);
+        self.notary.shunned.petition(&state, &member.owner, owner);
         Ok(Response::new(proto::PetitionResponse {}))
     }
 

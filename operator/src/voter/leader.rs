@@ -22,7 +22,7 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use tracing::{info, warn};
 
 use super::{
-    drills,
+    forecasts,
     leader_state::LeaderState,
     slices,
     term::{Leader, Term},
@@ -53,7 +53,7 @@ pub(super) async fn run(leader: Leader, stop: CancellationToken) {
         leader.state.begin_term(term);
         let tasks = [
             spawn(&leader, move |state| slices::publish(state, term)),
-            spawn(&leader, drills::drill),
+            spawn(&leader, forecasts::forecast),
         ];
         let end = tokio::select! {
             () = stop.cancelled() => return,

@@ -174,11 +174,11 @@ impl Copies<'_> {
                 ),
             });
         }
-        let source = self
+        let original = self
             .fetch(&ObjectId::named(namespace, claims, snapshot.source()))
             .await?;
         let claim = self
-            .put(namespace, &snapshot.claim(&source, &taken))
+            .put(namespace, &snapshot.claim(&original, &taken))
             .await?;
         self.put(namespace, &snapshot.reader()).await?;
         let which = running(&format!("{SNAPSHOT_LABEL}={order}"));

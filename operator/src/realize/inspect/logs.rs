@@ -43,7 +43,7 @@ pub(super) async fn page(cluster: &Cluster, scope: &Scope, query: &LogQuery) -> 
         ..LogPage::default()
     };
     containers.truncate(MAX_CONTAINERS);
-    let source = Source {
+    let logs = Logs {
         cluster,
         namespace: &scope.namespace,
         query,
@@ -51,7 +51,7 @@ pub(super) async fn page(cluster: &Cluster, scope: &Scope, query: &LogQuery) -> 
         deadline: Instant::now() + PAGE_WITHIN,
     };
     let mut read = stream::iter(containers)
-        .map(|container| source.read(container))
+        .map(|container| logs.read(container))
         .buffered(CONTAINERS_AT_ONCE);
     let mut bytes = 0;
     while let Some(mut next) = read.next().await {
@@ -69,7 +69,7 @@ pub(super) async fn page(cluster: &Cluster, scope: &Scope, query: &LogQuery) -> 
 }
 
 /// The logs that one request reads.
-struct Source<'a> {
+struct Logs<'a> {
     cluster: &'a Cluster,
     namespace: &'a str,
     query: &'a LogQuery,
@@ -85,7 +85,7 @@ struct Part {
     has_more: bool,
 }
 
-impl Source<'_> {
+impl Logs<'_> {
     async fn read(&self, container: Container) -> Part {
         let name = format!("{}/{}", container.pod, container.name);
         let known = self

@@ -180,7 +180,7 @@ impl Watched {
         !self.is_asked && !has_stopped && !is_well && self.due <= Instant::now()
     }
 
-    /// The handover whose last writes it may still lack. The leader compares a position in a log with the source's.
+    /// The handover whose last writes it may still lack. The leader compares a position in a log with the former primary's.
     pub(crate) fn awaited_handover(&self) -> Option<Epoch> {
         let has_position = self.target.probe.position.is_some();
         let handover = self.target.handover();
@@ -214,7 +214,7 @@ impl Watched {
             self.note_proof(polled.answer.as_ref().ok().map(|(_, sample)| sample));
         match polled.answer {
             Ok((address, sample)) => {
-                // Another instance of the database may have taken over the stream from the source.
+                // Another instance of the database may have taken over the stream from the primary.
                 let is_cut_off =
                     sample.is_disconnected && matches!(self.target.role, Role::Follower { .. });
                 (self.address, self.failures) = ((!is_cut_off).then_some(address), 0);
@@ -297,7 +297,7 @@ impl Watched {
         if has_gauges || !self.is_ready {
             self.copy.commits_wait = sample.log.commits_wait;
         }
-        // A database that has lost its source names the timeline of its last restart point.
+        // A database that has lost its primary names the timeline of its last restart point.
         self.copy.timeline = self.copy.timeline.max(sample.timeline);
         self.copy.refuses_primary = sample.refuses_primary;
         self.copy.awaits_owner = sample.awaits_owner;
@@ -324,7 +324,7 @@ impl Watched {
                 if let Some(age) = sample.age.filter(is_newer) {
                     self.age = Some((began, age));
                 }
-                // This counts only with a leader or a source of an earlier release, which know no last position.
+                // This counts only with a leader or a former primary of an earlier release, which know no last position.
                 if self
                     .age_at(began)
                     .is_some_and(|age| age < began - self.since)

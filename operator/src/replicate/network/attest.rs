@@ -83,7 +83,7 @@ impl Canvass {
         message: &[u8],
         are_enough: impl Fn(&BTreeSet<PublicKey>) -> bool,
     ) -> Option<Vec<Attestation>> {
-        let ring = self.network.witness.member.ring();
+        let ring = self.network.notary.member.ring();
         let mut signers: BTreeSet<_> = ring.keys().iter().map(PrivateKey::public).collect();
         let mut signatures = vec![Attestation::sign(&ring, message)];
         while !are_enough(&signers) {

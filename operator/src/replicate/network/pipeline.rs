@@ -305,7 +305,7 @@ mod tests {
             state: SharedState::default(),
             dialer: Arc::new(OneChannel(channel)),
             acknowledged: Acknowledged::default(),
-            witness: Arc::new(crate::replicate::witness::Witness::new(
+            notary: Arc::new(crate::replicate::notary::Notary::new(
                 federation,
                 from,
                 Arc::new(key.clone()),

@@ -49,6 +49,6 @@ impl RaftService {
         };
         let message =
             message.ok_or_else(|| Status::aborted("this voter's replica does not agree"))?;
-        Ok(self.witness.sign(&message))
+        Ok(self.notary.sign(&message))
     }
 }

@@ -80,7 +80,7 @@ impl RaftService {
     /// The voters whose signatures count here.
     fn roster(&self) -> Option<Roster> {
         if self.is_empty() {
-            self.witness.member.roster()
+            self.notary.member.roster()
         } else {
             self.own_roster()
         }
@@ -253,7 +253,7 @@ impl RaftService {
     pub(super) fn offence(&self, vote: &Vote, why: &str) -> Status {
         let leader = NodeId(vote.leader_id.node_id);
         warn!(%leader, why, "no longer following this leader");
-        self.witness.shunned.offend(leader);
+        self.notary.shunned.offend(leader);
         Status::permission_denied(why)
     }
 

@@ -82,7 +82,7 @@ pub struct Verdict {
 }
 
 impl Explanation {
-    /// Adds the shortage that a drill found.
+    /// Adds the shortage that a forecast found.
     #[must_use]
     pub fn with_shortage(self, shortage: Option<&Shortage>) -> Self {
         let (survives, gap) = with_shortage((self.survives, self.gap.as_ref()), shortage);

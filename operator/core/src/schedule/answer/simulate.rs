@@ -5,7 +5,7 @@
 //!                                        └────────────────────── compare ◄────────────────────────────────────┘
 //! ```
 //!
-//! In `simulate/`: `world`, the copy and its planner; `outcome`, how it ends; `drill`, the loss of every failure domain in turn.
+//! In `simulate/`: `world`, the copy and its planner; `outcome`, how it ends; `forecast`, the loss of every failure domain in turn.
 //!
 //! A copy of the state is cheap, and nothing here reaches the ledger. A simulation shows the end of a failover: lost members have stopped,
 //! and all other members have completed their removals.
@@ -40,11 +40,11 @@ use crate::{
     workload::{Share, WorkloadSpec},
 };
 
-mod drill;
+mod forecast;
 mod outcome;
 mod world;
 
-pub use drill::{Drill, Shortage, with_shortage};
+pub use forecast::{Forecast, Shortage, with_shortage};
 
 /// The workloads that an answer lists; the others are counted.
 const MAX_LISTED: usize = 500;

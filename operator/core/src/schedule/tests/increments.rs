@@ -343,14 +343,14 @@ impl Federation {
         }
     }
 
-    /// The workloads that would lack something after the loss of a member: by a drill of all losses, and by one simulation for each.
+    /// The workloads that would lack something after the loss of a member: by a forecast of all losses, and by one simulation for each.
     fn short_of_room(&mut self) -> [BTreeSet<WorkloadKey>; 2] {
         self.state.voters.clear();
         self.state.index = self.index;
         let soft = self.soft();
-        let mut drill = Drill::new(&self.state, soft);
-        while drill.simulate_next(soft) {}
-        let drilled = drill.shortages().iter();
+        let mut forecast = Forecast::new(&self.state, soft);
+        while forecast.simulate_next(soft) {}
+        let drilled = forecast.shortages().iter();
         let drilled = drilled.filter(|(_, it)| it.domain == FailureDomain::Cluster);
         let held = self.state.members.iter();
         let held = held.filter(|(_, row)| row.lease.is_held());

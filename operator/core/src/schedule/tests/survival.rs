@@ -106,9 +106,9 @@ fn who_has_no_second_host_is_told_which_domain_has_them_all() {
 fn drilled(federation: &mut Federation) -> BTreeMap<String, String> {
     federation.state.index = federation.index;
     let soft = federation.soft();
-    let mut drill = Drill::new(&federation.state, soft);
-    while drill.simulate_next(soft) {}
-    let shortages = drill.shortages().iter();
+    let mut forecast = Forecast::new(&federation.state, soft);
+    while forecast.simulate_next(soft) {}
+    let shortages = forecast.shortages().iter();
     let words = shortages.map(|(key, it)| {
         let words = format!("{}: {}", it.domain, it.gap);
         (key.name.to_string(), words)

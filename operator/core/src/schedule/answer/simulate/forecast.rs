@@ -45,7 +45,7 @@ pub fn with_shortage<'a>(
 
 /// The losses that are still to be simulated, and the results so far.
 #[derive(Debug)]
-pub struct Drill {
+pub struct Forecast {
     /// Without any loss, once all is settled that is due anyway.
     before: Outcome,
     /// Plans one loss after another, each at the cost of its difference to the last.
@@ -61,7 +61,7 @@ struct Loss {
     members: BTreeSet<MemberName>,
 }
 
-impl Drill {
+impl Forecast {
     /// Begins with `state`. Losses that the quorum does not survive are left out: nothing would be decided after them.
     #[must_use]
     pub fn new(state: &State, soft: SoftState<'_>) -> Self {

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use hanse_core::{
-    certificate::{Attestation, Handover, MAX_SIGNATURES, Roster},
+    certificate::{Attestation, Handover, MAX_SIGNATURES},
     command::{Command, Lane},
-    id::{FederationId, NodeId, PrivateKey},
-    keyring::Keyring,
+    id::{FederationId, NodeId},
     state::State,
     statement::Mandate,
 };
@@ -19,29 +18,10 @@ use super::{
     log_store::{LogStore, READ_BYTES},
     shunned::Shunned,
 };
-
-/// The member that a voter belongs to.
-pub trait OwnMember: Send + Sync + 'static {
-    /// Its keys.
-    fn ring(&self) -> Keyring;
-
-    /// The voters that it believes. An empty replica judges its first snapshot by them.
-    fn roster(&self) -> Option<Roster>;
-}
-
-/// A member with one key, which believes the first voters that it meets.
-impl OwnMember for PrivateKey {
-    fn ring(&self) -> Keyring {
-        Keyring::new(self.clone())
-    }
-
-    fn roster(&self) -> Option<Roster> {
-        None
-    }
-}
+use crate::identity::OwnMember;
 
 /// Shared by the calls of one voter, in both directions.
-pub(super) struct Witness {
+pub(super) struct Notary {
     pub(super) member: Arc<dyn OwnMember>,
     pub(super) shunned: Shunned,
     pub(super) challenges: Challenges,
@@ -53,7 +33,7 @@ pub(super) struct Witness {
     mandate: Mutex<Option<Mandate>>,
 }
 
-impl Witness {
+impl Notary {
     pub(super) fn new(
         federation: FederationId,
         node: NodeId,

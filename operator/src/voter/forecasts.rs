@@ -5,24 +5,24 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use hanse_core::{
     capacity::Capacities,
     id::NodeId,
-    schedule::{Drill, Observations, SoftState},
+    schedule::{Forecast, Observations, SoftState},
 };
 use tokio::time::{Instant, sleep};
 
 use super::leader_state::LeaderState;
 use crate::environment::blocking;
 
-/// Between two drills, at least.
+/// Between two forecasts, at least.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The rest after each loss, by the time that it took: a drill takes at most a twentieth of one core.
+/// The rest after each loss, by the time that it took: a forecast takes at most a twentieth of one core.
 const REST: u32 = 19;
 
-/// The rest before a drill for which members only report other room than before, as they do all the time, by the time that the last one
+/// The rest before a forecast for which members only report other room than before, as they do all the time, by the time that the last one
 /// took: these take a two-hundredth of one core.
 const REST_FOR_ROOM: u32 = 199;
 
-/// What a drill rests on.
+/// What a forecast rests on.
 #[derive(PartialEq)]
 struct Heard {
     decided: Decided,
@@ -37,8 +37,8 @@ struct Decided {
     silent_voters: BTreeSet<NodeId>,
 }
 
-/// Drills until it is aborted.
-pub(super) async fn drill(leader: Arc<LeaderState>) {
+/// Forecasts until it is aborted.
+pub(super) async fn forecast(leader: Arc<LeaderState>) {
     let (mut last, mut took): (Option<Heard>, _) = (None, Duration::ZERO);
     let mut applied = leader.ledger.applied();
     loop {
@@ -56,13 +56,13 @@ pub(super) async fn drill(leader: Arc<LeaderState>) {
             }
             heard = Heard::by(&leader).unwrap_or(heard);
         }
-        took = drill_once(&leader, &heard).await;
+        took = forecast_once(&leader, &heard).await;
         last = Some(heard);
     }
 }
 
 /// Returns for how long it worked.
-async fn drill_once(leader: &LeaderState, heard: &Heard) -> Duration {
+async fn forecast_once(leader: &LeaderState, heard: &Heard) -> Duration {
     let state = leader.ledger.state();
     let Decided {
         observations,
@@ -74,19 +74,19 @@ async fn drill_once(leader: &LeaderState, heard: &Heard) -> Duration {
         ..SoftState::of_all_heard(observations, &heard.capacities)
     };
     let (mut started, mut worked) = (Instant::now(), Duration::ZERO);
-    let mut drill = blocking(|| Drill::new(&state, soft));
+    let mut forecast = blocking(|| Forecast::new(&state, soft));
     loop {
         let took = started.elapsed();
         worked += took;
         sleep(took * REST).await;
         started = Instant::now();
-        if !blocking(|| drill.simulate_next(soft)) {
+        if !blocking(|| forecast.simulate_next(soft)) {
             break;
         }
     }
     leader.change_standing(|standing| {
         standing.drilled = state.index;
-        standing.shortages = drill.shortages().clone();
+        standing.shortages = forecast.shortages().clone();
     });
     worked
 }
