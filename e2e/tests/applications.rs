@@ -1,18 +1,11 @@
 //! Applications as public charts render them. All steps share one fleet, each in a namespace of its own.
 
-#[path = "applications/app.rs"]
 mod app;
-#[path = "applications/charts.rs"]
 mod charts;
-#[path = "applications/data.rs"]
 mod data;
-#[path = "applications/edits.rs"]
 mod edits;
-#[path = "applications/isolation.rs"]
 mod isolation;
-#[path = "applications/neighbours.rs"]
 mod neighbours;
-#[path = "applications/secrets.rs"]
 mod secrets;
 
 use anyhow::{Result, ensure};

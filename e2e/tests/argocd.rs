@@ -1,6 +1,5 @@
 //! The health checks of `charts/hanse/files/argocd-health.yaml`, on written cases and on the objects of a real member.
 
-#[path = "argocd/sandbox.rs"]
 mod sandbox;
 
 use std::{collections::BTreeMap, fs, path::PathBuf};

@@ -11,7 +11,6 @@ use hanse_e2e::{
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
-#[path = "dashboard/large.rs"]
 mod large;
 
 /// Never votes, so it never leads.

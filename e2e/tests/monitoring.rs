@@ -1,10 +1,7 @@
 //! The chart's Grafana dashboard and alerts, in a real Prometheus that scrapes real operators.
 
-#[path = "monitoring/prometheus.rs"]
 mod prometheus;
-#[path = "monitoring/promtool.rs"]
 mod promtool;
-#[path = "monitoring/rendered.rs"]
 mod rendered;
 
 use std::{collections::BTreeMap, fs};

@@ -2,13 +2,9 @@
 //!
 //! The story asserts order, never seconds. It prints the seconds that `docs/figures.md` quotes.
 
-#[path = "real_pods/gateways.rs"]
 mod gateways;
-#[path = "real_pods/logs.rs"]
 mod logs;
-#[path = "real_pods/ticks.rs"]
 mod ticks;
-#[path = "real_pods/training.rs"]
 mod training;
 
 use std::{

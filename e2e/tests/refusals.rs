@@ -1,7 +1,6 @@
 //! A share that one member refuses moves to other members.
 //! Runs in the fleet of `quiet.rs`.
 
-#[path = "refusals/guests.rs"]
 pub(crate) mod guests;
 
 use anyhow::{Result, ensure};

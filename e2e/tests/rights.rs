@@ -1,8 +1,6 @@
 //! The chart's default rights: the applications that they run, the report of a missing right, and the objects that they do not expose.
 
-#[path = "rights/isolation.rs"]
 mod isolation;
-#[path = "rights/viewer.rs"]
 mod viewer;
 
 use anyhow::{Result, ensure};
