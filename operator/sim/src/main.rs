@@ -2,14 +2,16 @@
 //!
 //! One line for each that fails, with its seed. `--seed N --trace` runs one and shows what its operators and the
 //! simulation said, by simulated time. Fails if any simulation does.
+//!
+//! Each seed runs in a process of its own, so it inherits no state from another seed, and its memory is freed when it ends.
 
 #![allow(clippy::print_stdout, reason = "a report on the terminal")]
 
 use std::{
-    fmt, io,
+    env, fmt, io,
     ops::Range,
     panic,
-    process::{self, ExitCode},
+    process::{self, Command, ExitCode, Stdio},
     sync::{
         Mutex,
         atomic::{AtomicU64, Ordering},
@@ -21,7 +23,7 @@ use clap::Parser;
 use hanse_core::mutation::Mutation;
 use hanse_sim::{
     scene::elapsed,
-    simulation::{self, Failure, Report},
+    simulation::{self, Report},
 };
 use tracing_subscriber::{
     EnvFilter,
@@ -72,6 +74,9 @@ struct Arguments {
     /// Shows what is said, by simulated time; `RUST_LOG` chooses otherwise.
     #[arg(long, requires = "seed")]
     trace: bool,
+    /// Runs this seed in this process, and prints its report as JSON, or its failure.
+    #[arg(long, hide = true)]
+    child: Option<u64>,
 }
 
 fn seeds(text: &str) -> Result<Range<u64>, String> {
@@ -100,10 +105,9 @@ fn mutation(text: &str) -> Result<Mutation, String> {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    if arguments.trace {
-        show_what_is_said();
+    if let Some(seed) = arguments.child {
+        return run_here(&arguments, seed);
     }
-    report_panics();
     let seeds = arguments
         .seed
         .map_or(arguments.seeds, |seed| seed..seed.saturating_add(1));
@@ -118,26 +122,9 @@ fn main() -> ExitCode {
                     if seed >= seeds.end || arguments.first && is_over() {
                         return;
                     }
-                    let run = if arguments.hostile {
-                        simulation::run_hostile
-                    } else if arguments.data {
-                        simulation::run_with_data
-                    } else if arguments.gray {
-                        simulation::run_gray
-                    } else if arguments.clock {
-                        simulation::run_wrong_clock
-                    } else if arguments.rollout {
-                        simulation::run_rollout
-                    } else if arguments.patience {
-                        simulation::run_with_patience
-                    } else if arguments.quorum {
-                        simulation::run_with_quorum
-                    } else {
-                        simulation::run
-                    };
-                    let result = run(seed, arguments.mutation);
+                    let result = run_in_child(seed);
                     if let Ok(mut counted) = counted.lock() {
-                        counted.count(seed, result);
+                        counted.count(result);
                     }
                 }
             });
@@ -154,13 +141,53 @@ fn main() -> ExitCode {
     }
 }
 
-/// A panic in one of many runtimes ends the process in ways that tell nothing. This tells the seed first.
-fn report_panics() {
-    panic::set_hook(Box::new(|panic| {
-        let seed = simulation::running().map_or_else(String::new, |seed| format!("seed {seed}: "));
-        println!("{seed}{panic}");
+fn run_in_child(seed: u64) -> Result<Report, String> {
+    let unstarted = |error| format!("seed {seed}: its process did not start: {error}");
+    let output = Command::new(env::current_exe().map_err(unstarted)?)
+        .args(env::args_os().skip(1))
+        .arg(format!("--child={seed}"))
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(unstarted)?;
+    match String::from_utf8_lossy(&output.stdout).trim_end() {
+        "" => Err(format!("seed {seed}: it ended with {}", output.status)),
+        said => serde_json::from_str(said).map_err(|_| said.to_owned()),
+    }
+}
+
+fn run_here(arguments: &Arguments, seed: u64) -> ExitCode {
+    if arguments.trace {
+        show_what_is_said();
+    }
+    // A panic in one of many runtimes would end the process without naming the seed.
+    panic::set_hook(Box::new(move |panic| {
+        println!("seed {seed}: {panic}");
         process::exit(1);
     }));
+    let run = if arguments.hostile {
+        simulation::run_hostile
+    } else if arguments.data {
+        simulation::run_with_data
+    } else if arguments.gray {
+        simulation::run_gray
+    } else if arguments.clock {
+        simulation::run_wrong_clock
+    } else if arguments.rollout {
+        simulation::run_rollout
+    } else if arguments.patience {
+        simulation::run_with_patience
+    } else if arguments.quorum {
+        simulation::run_with_quorum
+    } else {
+        simulation::run
+    };
+    // Each thread seeds its hash maps once, and the logger has already done that in this thread.
+    match thread::scope(|scope| scope.spawn(|| run(seed, arguments.mutation)).join()) {
+        Ok(Ok(report)) => println!("{}", serde_json::json!(report)),
+        Ok(Err(failure)) => println!("{failure}"),
+        Err(_) => return ExitCode::FAILURE,
+    }
+    ExitCode::SUCCESS
 }
 
 /// What came of all of them.
@@ -178,14 +205,13 @@ struct Counted {
 }
 
 impl Counted {
-    fn count(&mut self, seed: u64, result: Result<Report, Failure>) {
+    fn count(&mut self, result: Result<Report, String>) {
         match result {
             Err(failure) => {
                 self.failed += 1;
                 println!("{failure}");
             }
             Ok(report) => {
-                tracing::info!(seed, ?report, "passed");
                 self.passed += 1;
                 self.hours += report.simulated.as_secs_f64() / 3_600.0;
                 self.asked += report.asked;

@@ -8,12 +8,14 @@ mod siege;
 mod staging;
 mod succession;
 
-use std::{cell::Cell, collections::BTreeMap, sync::LazyLock, time::Duration};
+use std::{collections::BTreeMap, sync::LazyLock, time::Duration};
 
 use bytes::Buf as _;
 use hanse_core::mutation::{self, Mutation};
 use hanse_operator::replicate::runtime::seed_engines_of_this_thread;
 use mad_turmoil::time::SimClocksGuard;
+use rand::{SeedableRng as _, rngs::StdRng};
+use serde::{Deserialize, Serialize};
 use sha2::Digest as _;
 use tempfile::TempDir;
 use turmoil::Sim;
@@ -52,7 +54,7 @@ const STEP: Duration = Duration::from_millis(4);
 const DATA_STEP: Duration = Duration::from_millis(20);
 
 /// What came of a simulation in which nothing went wrong.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// How long it was in simulated time.
     pub simulated: Duration,
@@ -85,22 +87,14 @@ pub struct Failure {
 /// Makes the standard library's clock a simulated one, from the first simulation on: HTTP/2 measures time with it.
 static CLOCK: LazyLock<SimClocksGuard> = LazyLock::new(SimClocksGuard::init);
 
-thread_local! {
-    static RUNNING: Cell<Option<u64>> = const { Cell::new(None) };
-}
-
-/// The seed of the simulation that this thread runs, for whoever reports a panic.
-#[must_use]
-pub fn running() -> Option<u64> {
-    RUNNING.get()
-}
-
 /// Runs the simulation of `seed`, with `mutation` switched on. Panics where an operator does.
+///
+/// A process runs only one simulation, because the seed replaces the randomness of the whole process.
 pub fn run(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
     simulate(seed, mutation, Scene::default())
 }
 
-/// [`run`] with workloads that have `spec.data`. As with [`run_hostile`], the trace does not repeat.
+/// [`run`] with workloads that have `spec.data`.
 pub fn run_with_data(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
     let scene = Scene::default();
     scene.with(|seen| seen.volumes = Some(Volumes::default()));
@@ -126,13 +120,11 @@ pub fn run_with_patience(seed: u64, mutation: Option<Mutation>) -> Result<Report
     simulate(seed, mutation, scene)
 }
 
-/// [`run`] with a hostile owner. age draws its own randomness, so the events repeat and the trace does not.
+/// [`run`] with a hostile owner.
 pub fn run_hostile(seed: u64, mutation: Option<Mutation>) -> Result<Report, Failure> {
     let scene = Scene::default();
     scene.with(|seen| (seen.calm, seen.siege) = (true, Some(Siege::default())));
-    let outcome = simulate(seed, mutation, scene);
-    mutation::set_liar(None);
-    outcome
+    simulate(seed, mutation, scene)
 }
 
 /// One staged rollout under a lying leader, among the members of [`run_hostile`].
@@ -142,9 +134,7 @@ pub fn run_rollout(seed: u64, mutation: Option<Mutation>) -> Result<Report, Fail
         (seen.calm, seen.siege) = (true, Some(Siege::default()));
         seen.rollout = Some(RolloutLies::default());
     });
-    let outcome = simulate(seed, mutation, scene);
-    mutation::set_liar(None);
-    outcome
+    simulate(seed, mutation, scene)
 }
 
 /// [`run`] with one member that is slow or dead among healthy members.
@@ -164,12 +154,13 @@ pub fn run_wrong_clock(seed: u64, mutation: Option<Mutation>) -> Result<Report, 
 fn simulate(seed: u64, mutation: Option<Mutation>, scene: Scene) -> Result<Report, Failure> {
     LazyLock::force(&CLOCK);
     mutation::switch_on(mutation);
-    RUNNING.set(Some(seed));
     let files = tempfile::tempdir().map_err(|error| Failure {
         seed,
         at: Duration::ZERO,
         what: format!("no directory for the members' files: {error}"),
     })?;
+    // age and the hash maps of libraries ask the system for randomness.
+    mad_turmoil::rand::set_rng(StdRng::seed_from_u64(seed));
     let mut simulation = Simulation::new(seed, &files, scene);
     match simulation.run() {
         Ok(()) => Ok(simulation.report()),

@@ -14,6 +14,7 @@ fn simulate(arguments: &[&str]) -> (bool, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_hanse-sim"));
     let Output { status, stdout, .. } = command
         .args(arguments)
+        .env("RUST_LOG", "info,hanse=debug")
         .output()
         .expect("the binary was built");
     (
@@ -37,7 +38,7 @@ fn no_promise_is_broken_in_fourteen_more_seeds() {
 
 /// More: `cargo run --release -p hanse-sim -- --seeds 0..10000`.
 #[test]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run simulations` runs it"]
 fn no_promise_is_broken_in_hundreds_of_seeds() {
     let (passed, said) = simulate(&["--seeds", "16..400"]);
     assert!(passed, "{said}");
@@ -45,16 +46,25 @@ fn no_promise_is_broken_in_hundreds_of_seeds() {
 
 #[test]
 #[ignore = "`.ci/run seeds` runs it"]
-fn a_seed_repeats_itself() {
-    // Each takes longer while the others run.
-    let seeds = ["7..9", "7..9", "8..10"];
-    let [first, again, others] = thread::scope(|scope| {
-        let all = seeds.map(|seeds| scope.spawn(move || simulate(&["--seeds", seeds])));
-        all.map(|it| it.join().expect("it was run"))
-    });
-    assert!(first.0, "{}", first.1);
-    assert_eq!(first, again);
-    assert_ne!(first, others);
+fn a_seed_repeats_itself_in_every_mode_whatever_is_logged() {
+    for mode in [
+        "--jobs=1",
+        "--data",
+        "--quorum",
+        "--patience",
+        "--hostile",
+        "--rollout",
+        "--gray",
+        "--clock",
+    ] {
+        let (quiet, logged) = thread::scope(|scope| {
+            let quiet = scope.spawn(|| simulate(&[mode, "--seeds", "20..21"]));
+            let logged = simulate(&[mode, "--seed", "20", "--trace"]);
+            (quiet.join().expect("it was run"), logged)
+        });
+        assert!(quiet.0 && quiet.1.contains("; trace "), "{}", quiet.1);
+        assert_eq!(quiet, logged, "{mode}");
+    }
 }
 
 /// The seed with which it was found last. To begin there saves minutes; after a change of the code it may be a later one.
@@ -174,7 +184,7 @@ fn data_has_one_primary_in_each_epoch_and_loses_only_reported_writes() {
 }
 
 #[test]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run simulations` runs it"]
 fn data_is_kept_in_five_hundred_seeds() {
     let (passed, said) = simulate(&["--data", "--seeds", "2..500"]);
     assert!(passed, "{said}");
@@ -222,7 +232,7 @@ fn a_hostile_owner_reads_and_deletes_nothing_and_is_expelled() {
 }
 
 #[test]
-#[ignore = "`.ci/run nightly` runs it"]
+#[ignore = "`.ci/run simulations` runs it"]
 fn a_hostile_owner_fails_in_five_hundred_seeds() {
     let (passed, said) = simulate(&["--hostile", "--seeds", "0..500"]);
     assert!(passed, "{said}");
