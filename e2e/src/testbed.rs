@@ -3,6 +3,8 @@
 //! They are built once and cached in the build directory under a hash of its sources and settings. The first build
 //! compiles all of Kubernetes and takes minutes. It is done under a lock, because tests run in several processes.
 
+mod installed;
+
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -13,6 +15,7 @@ use std::{
 use sha2::{Digest, Sha256};
 use tokio::process::Command;
 
+use self::installed::Installed;
 use crate::{
     lock::FileLock,
     process::{ProcessError, Reaper},
@@ -38,9 +41,15 @@ struct Programs {
 }
 
 const CONTROL_PLANE: Programs = Programs {
-    title: "Building Kubernetes, etcd, kwok and Helm (only this once)",
+    title: "Building the control plane (only this once)",
     packages: [".", "./kubectl"],
-    more_files: &[],
+    more_files: &[
+        "etcd.go",
+        "helm.go",
+        "kube_apiserver.go",
+        "kube_controller_manager.go",
+        "kube_scheduler.go",
+    ],
 };
 
 /// Needed for real pods only, so the demo does not wait for them.
@@ -75,6 +84,11 @@ pub enum TestbedError {
          (https://go.dev/dl) and put it on the PATH"
     )]
     GoMissing(#[source] io::Error),
+    /// `KUBEBUILDER_ASSETS` names a directory without programs.
+    #[error(
+        "KUBEBUILDER_ASSETS names {0}, which has no program of a control plane: name the directory of kube-apiserver, or unset it"
+    )]
+    NoAssets(PathBuf),
     /// Modules could not be downloaded.
     #[error(
         "failed to download the Go modules of the control plane: the first build needs a Go module proxy (GOPROXY is {proxy:?}); \
@@ -118,7 +132,8 @@ impl Testbed {
     /// Builds the binary if it does not exist yet. The processes started from it are killed when this process ends, for
     /// whatever reason, unless they are left running on purpose.
     pub async fn ready() -> Result<Self, TestbedError> {
-        let binary = ensure_built(&CONTROL_PLANE).await?.join("testbed");
+        let directory = ensure_built(&CONTROL_PLANE, &Installed::from_environment()?).await?;
+        let binary = directory.join("testbed");
         let reaper = Arc::new(Reaper::start(&binary)?);
         Ok(Self {
             binary: binary.into(),
@@ -134,7 +149,7 @@ impl Testbed {
 
     /// The directory with the programs `node` and `pod`; built on first use.
     pub(crate) async fn node_programs() -> Result<PathBuf, TestbedError> {
-        ensure_built(&NODE).await
+        ensure_built(&NODE, &Installed::default()).await
     }
 
     pub(crate) fn reaper(&self) -> &Arc<Reaper> {
@@ -176,11 +191,12 @@ pub async fn build_controller(name: &str) -> anyhow::Result<PathBuf> {
 }
 
 /// Returns the directory of the binaries.
-async fn ensure_built(programs: &Programs) -> Result<PathBuf, TestbedError> {
+async fn ensure_built(programs: &Programs, installed: &Installed) -> Result<PathBuf, TestbedError> {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("testbed");
     let go = go_version(&sources).await?;
     let cache = workspace::target_dir().join("testbed");
-    let directory = cache.join(fingerprint(programs, &sources, &go)?);
+    let tools = format!("{go} {installed:?}");
+    let directory = cache.join(fingerprint(programs, &sources, &tools)?);
     if directory.is_dir() {
         return Ok(directory);
     }
@@ -195,8 +211,14 @@ async fn ensure_built(programs: &Programs) -> Result<PathBuf, TestbedError> {
         return Ok(directory);
     }
     let partial = cache.join("partial");
+    // Go would write through the links of an interrupted build.
+    if partial.exists() {
+        fs::remove_dir_all(&partial).map_err(at(&partial))?;
+    }
     fs::create_dir_all(&partial).map_err(at(&partial))?;
-    build(programs, &sources, &go, &partial).await?;
+    let arguments = installed.go_arguments(&programs.packages);
+    build(programs.title, &arguments, &sources, &go, &partial).await?;
+    installed.link_into(&partial).map_err(at(&partial))?;
     // Renamed only when complete, so that the files of an interrupted build are never used.
     fs::rename(&partial, &directory).map_err(at(&directory))?;
     Ok(directory)
@@ -210,7 +232,7 @@ async fn go_version(sources: &Path) -> Result<String, TestbedError> {
     Ok(text(&output.stdout))
 }
 
-fn fingerprint(programs: &Programs, sources: &Path, go: &str) -> Result<String, TestbedError> {
+fn fingerprint(programs: &Programs, sources: &Path, tools: &str) -> Result<String, TestbedError> {
     let mut hash = Sha256::new();
     let mains = programs
         .packages
@@ -225,7 +247,7 @@ fn fingerprint(programs: &Programs, sources: &Path, go: &str) -> Result<String, 
         hash.update(content.len().to_le_bytes());
         hash.update(content);
     }
-    for setting in [go, &linker_flags(), &COMPILER_FLAGS.concat()] {
+    for setting in [tools, &linker_flags(), &COMPILER_FLAGS.concat()] {
         hash.update(setting.len().to_le_bytes());
         hash.update(setting);
     }
@@ -239,19 +261,20 @@ fn fingerprint(programs: &Programs, sources: &Path, go: &str) -> Result<String, 
 }
 
 async fn build(
-    programs: &Programs,
+    title: &'static str,
+    arguments: &[String],
     sources: &Path,
     go_version: &str,
     directory: &Path,
 ) -> Result<(), TestbedError> {
     download(sources).await?;
     let packages = go(sources, &["list", "-deps"])
-        .args(programs.packages)
+        .args(arguments)
         .output()
         .await
         .map_err(TestbedError::GoMissing)?;
     let steps = Steps {
-        title: programs.title,
+        title,
         unit: "packages compiled",
         total: Some(text(&packages.stdout).lines().count()),
         // `go build -v` prints the name of each package that it compiles, and nothing else unless there is an error.
@@ -262,7 +285,7 @@ async fn build(
         .args(COMPILER_FLAGS)
         .arg("-o")
         .arg(directory)
-        .args(programs.packages)
+        .args(arguments)
         // The compiler and the linker are Go programs too. The limit holds for each of their processes.
         .envs([("GOGC", "800"), ("GOMEMLIMIT", "2560MiB")]);
     let finished = run_visibly(steps, command)

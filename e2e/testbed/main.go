@@ -6,31 +6,22 @@
 //
 // One binary compiles and links the packages of Kubernetes once instead of six times. Each component runs in a
 // process of its own, because their flag sets and feature gates are global and collide within one process.
+//
+// The build tag installed_NAME leaves a component out. The program of that name beside this binary then runs in its place.
 package main
 
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"go.etcd.io/etcd/server/v3/etcdmain"
-	helmcmd "helm.sh/helm/v4/pkg/cmd"
-	helmkube "helm.sh/helm/v4/pkg/kube"
-	"k8s.io/component-base/cli"
-	_ "k8s.io/component-base/logs/json/register"
-	_ "k8s.io/component-base/metrics/prometheus/clientgo"
-	_ "k8s.io/component-base/metrics/prometheus/version"
-	apiserver "k8s.io/kubernetes/cmd/kube-apiserver/app"
-	controllermanager "k8s.io/kubernetes/cmd/kube-controller-manager/app"
-	scheduler "k8s.io/kubernetes/cmd/kube-scheduler/app"
 	nodefast "sigs.k8s.io/kwok/kustomize/stage/node/fast"
 	nodelease "sigs.k8s.io/kwok/kustomize/stage/node/heartbeat-with-lease"
 	podfast "sigs.k8s.io/kwok/kustomize/stage/pod/fast"
@@ -39,38 +30,28 @@ import (
 	kwoklog "sigs.k8s.io/kwok/pkg/log"
 )
 
+// components has the compiled components. Each constructs its command only when it runs, because two commands of
+// Kubernetes in one process panic.
+var components = map[string]func(){
+	"kwok":        kwok,
+	"kwok-stages": func() { fmt.Println(stages()) },
+	"reap":        reap,
+}
+
 func main() {
 	if len(os.Args) < 2 {
 		fail("usage: testbed COMPONENT [ARGUMENTS]")
 	}
-	component := os.Args[1]
 	os.Args = os.Args[1:]
-
-	// The component is chosen before any command is constructed, because two commands of Kubernetes in one process panic.
-	switch component {
-	case "etcd":
-		etcdmain.Main(os.Args)
-	case "kube-apiserver":
-		run(apiserver.NewAPIServerCommand())
-	case "kube-controller-manager":
-		run(controllermanager.NewControllerManagerCommand())
-	case "kube-scheduler":
-		run(scheduler.NewSchedulerCommand())
-	case "kwok":
-		kwok()
-	case "kwok-stages":
-		fmt.Println(stages())
-	case "helm":
-		helm()
-	case "reap":
-		reap()
-	default:
-		fail("unknown component %q", component)
+	if run, isCompiled := components[os.Args[0]]; isCompiled {
+		run()
+		return
 	}
-}
-
-func run(command *cobra.Command) {
-	os.Exit(cli.Run(command))
+	own, err := os.Executable()
+	if err == nil {
+		err = syscall.Exec(filepath.Join(filepath.Dir(own), os.Args[0]), os.Args, os.Environ())
+	}
+	fail("the component %q is neither compiled nor installed: %v", os.Args[0], err)
 }
 
 // kwok simulates the kubelet of every fake node.
@@ -109,22 +90,6 @@ func stages() string {
 		documents[i] = strings.TrimSpace(document)
 	}
 	return strings.Join(documents, "\n---\n")
-}
-
-func helm() {
-	// As in Helm's own main. Without it the field manager is the name of the binary.
-	helmkube.ManagedFieldsManager = "helm"
-	command, err := helmcmd.NewRootCmd(os.Stdout, os.Args[1:], helmcmd.SetupLogging)
-	if err != nil {
-		fail("failed to prepare helm: %v", err)
-	}
-	if err := command.Execute(); err != nil {
-		var coded helmcmd.CommandError
-		if errors.As(err, &coded) {
-			os.Exit(coded.ExitCode)
-		}
-		os.Exit(1)
-	}
 }
 
 // reap reads process groups from standard input, "+4711" to adopt one and "-4711" to release it. When standard input
