@@ -1,4 +1,4 @@
-# Runs .ci/run, which is everything that must hold before a change is merged, and `.ci/run nightly` once a day.
+# Runs .ci/run, which is everything that must hold before a change is merged, and once a day the jobs of .ci/nightly side by side.
 name: ci
 
 on:
@@ -16,9 +16,32 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  verify:
+  list:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ github.event_name == 'schedule' && 180 || 90 }}
+    timeout-minutes: 5
+    outputs:
+      commands: ${{ steps.list.outputs.commands }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - id: list
+        run: |
+          commands='[".ci/run"]'
+          if [ "$GITHUB_EVENT_NAME" = schedule ]; then
+            commands=$(.ci/nightly --list | jq --null-input --raw-input --compact-output '[".ci/nightly " + inputs]')
+          fi
+          echo "commands=$commands" >>"$GITHUB_OUTPUT"
+
+  verify:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        command: ${{ fromJSON(needs.list.outputs.commands) }}
+    runs-on: ubuntu-24.04
+    # A nightly job has 45 minutes after its build.
+    timeout-minutes: 90
     env:
       # What is compiled incrementally is not worth its place in the cache.
       CARGO_INCREMENTAL: "0"
@@ -60,8 +83,11 @@ jobs:
           sudo apt-get install -qq postgresql-common
           sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
 
+      - uses: mamba-org/setup-micromamba@v2
+        if: github.event_name == 'schedule'
+
       # As root, for the real kubelets.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${{ github.event_name == 'schedule' && 'nightly' || '' }}
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ${{ matrix.command }}
 
       - name: Make the cache and the logs readable
         if: always()
@@ -71,7 +97,9 @@ jobs:
       - uses: actions/upload-artifact@v6
         if: failure()
         with:
-          name: e2e-logs
-          path: target/e2e/**/*.log
+          name: e2e-logs-${{ strategy.job-index }}
+          path: |
+            target/e2e/**/*.log
+            target/ci/nightly
           if-no-files-found: ignore
           retention-days: 7

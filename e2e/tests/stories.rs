@@ -34,6 +34,7 @@ mod meters;
 mod modes;
 mod monitoring;
 mod names;
+mod nightly;
 mod nodes;
 mod operators;
 mod packages;
