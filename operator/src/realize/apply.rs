@@ -127,10 +127,7 @@ impl Host<'_> {
         let key = verified.key();
         self.stores.live.watch(inventory.kinds());
         self.stores.waits.set(key, &findings.waits_for);
-        self.stores
-            .inventories
-            .lock()
-            .insert(key.clone(), inventory);
+        self.stores.inventories.put(key, inventory);
         self.stores
             .workloads
             .update(key, |state| state.record = Some(record));

@@ -25,7 +25,7 @@ impl Triggers<'_> {
     /// Waits until this process has a slice as the active operator, and has read this cluster's terms.
     pub(super) async fn first_inputs(&self) {
         // The senders live as long as this process, so the waits end only with a value.
-        let mut standing = self.stores.ledger.uplink.standing();
+        let mut standing = self.stores.uplink.standing();
         let _ = standing
             .wait_for(|standing| standing.told_as == Some(Role::Active))
             .await;
@@ -39,7 +39,7 @@ impl Triggers<'_> {
     pub(super) async fn follow_guests(&self, agenda: &Agenda<WorkloadKey>) {
         let (mut hosting, mut standing) = (
             self.stores.terms.hosting.clone(),
-            self.stores.ledger.uplink.standing(),
+            self.stores.uplink.standing(),
         );
         loop {
             hosting.mark_unchanged();
@@ -69,7 +69,7 @@ impl Triggers<'_> {
 
     /// Marks the workloads whose placement or removal is new in the slice.
     pub(super) async fn follow_slice(&self, agenda: &Agenda<WorkloadKey>) {
-        let mut slices = self.stores.ledger.uplink.slice();
+        let mut slices = self.stores.uplink.slice();
         slices.mark_changed();
         let mut last: Option<Arc<Slice>> = None;
         while slices.changed().await.is_ok() {
@@ -133,7 +133,7 @@ impl Triggers<'_> {
 
     /// Gives the workloads that stop with this member's lease an urgent round when the lease ends, and when it is held again.
     pub(super) async fn follow_lease(&self, agenda: &Agenda<WorkloadKey>) {
-        let mut standing = self.stores.ledger.uplink.standing();
+        let mut standing = self.stores.uplink.standing();
         let mut held = false;
         loop {
             let ends = standing.borrow_and_update().lease_ends;

@@ -57,10 +57,10 @@ impl Inputs<'_> {
             knows_author,
             values,
             data_password,
-            fence_key: self.stores.ledger.uplink.fence_key(),
+            fence_key: self.stores.uplink.fence_key(),
             member: &self.stores.cluster.member,
             owner: &self.stores.cluster.owner,
-            inventory: self.stores.inventories.lock().get(key).cloned(),
+            inventory: self.stores.inventories.get(key),
             grants: self.stores.terms.grants.borrow().clone()?,
             attributes: self.stores.terms.attributes.borrow().clone()?,
             fence: self.stores.cluster.fence.as_ref(),
@@ -90,7 +90,7 @@ impl Inputs<'_> {
             host: self.stores.cluster.member.clone(),
             assignment,
         };
-        let certified = self.stores.ledger.uplink.certify(statement).await;
+        let certified = self.stores.uplink.certify(statement).await;
         if let Err(why) = &certified {
             debug!(workload = %verified.key(), %why, "a revision waits until it is certified");
         }
@@ -107,10 +107,8 @@ impl Inputs<'_> {
         let applied = self
             .stores
             .inventories
-            .lock()
-            .get(key)
-            .map(|inventory| inventory.epoch_in(&slice.federation.id));
-        if applied <= Some(epoch) || !self.stores.ledger.uplink.is_strict() {
+            .read(key, |inventory| inventory.epoch_in(&slice.federation.id));
+        if applied <= Some(epoch) || !self.stores.uplink.is_strict() {
             return true;
         }
         let statement = Statement::Epoch {
@@ -118,7 +116,7 @@ impl Inputs<'_> {
             host: self.stores.cluster.member.clone(),
             epoch,
         };
-        let certified = self.stores.ledger.uplink.certify(statement).await;
+        let certified = self.stores.uplink.certify(statement).await;
         if certified.is_ok()
             && let Some(inventory) = self.stores.inventories.lock().get_mut(key)
         {

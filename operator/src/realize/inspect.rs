@@ -39,7 +39,7 @@ impl Inspector<'_> {
     pub(super) async fn answer_inspections(&self) {
         let busy = Mutex::default();
         stream::repeat(())
-            .then(|()| self.stores.ledger.uplink.next_inspection())
+            .then(|()| self.stores.uplink.next_inspection())
             .for_each_concurrent(INSPECTIONS_AT_ONCE, |asked| {
                 Box::pin(self.answer_inspection(asked, &busy))
             })
@@ -55,32 +55,21 @@ impl Inspector<'_> {
         let request = match self.authorize(signed).await {
             Ok(request) => request,
             Err(denial) => {
-                return self
-                    .stores
-                    .ledger
-                    .uplink
-                    .inspected(&asked, Err(denial))
-                    .await;
+                return self.stores.uplink.inspected(&asked, Err(denial)).await;
             }
         };
         let owner = &request.workload.owner;
         if busy.lock().get(owner) >= Some(&OF_ONE_OWNER) {
             let denial = Denial::Unavailable("it is busy with other requests of your owner".into());
-            return self
-                .stores
-                .ledger
-                .uplink
-                .inspected(&asked, Err(denial))
-                .await;
+            return self.stores.uplink.inspected(&asked, Err(denial)).await;
         }
         *busy.lock().entry(owner.clone()).or_default() += 1;
         let sealed = self.sealed_response(&request).await;
         let bytes = sealed.as_ref().map_or(0, |response| {
             u32::try_from(response.len()).unwrap_or(u32::MAX)
         });
-        let reply =
-            sealed.map(|response| signed.answer(response, &self.stores.ledger.uplink.key()));
-        self.stores.ledger.uplink.inspected(&asked, reply).await;
+        let reply = sealed.map(|response| signed.answer(response, &self.stores.uplink.key()));
+        self.stores.uplink.inspected(&asked, reply).await;
         sleep(LEAST_TURN.max(Duration::from_secs(1) * bytes / BYTES_PER_SECOND)).await;
         *busy.lock().entry(owner.clone()).or_default() -= 1;
     }
@@ -157,10 +146,10 @@ impl Inspector<'_> {
             .stores
             .inventories
             .live_objects(&request.workload, self.stores.live);
-        let scope = Scope::read(&self.stores.cluster.client, &objects).await?;
+        let scope = Scope::read(self.stores.client, &objects).await?;
         Ok(match &request.query {
             Query::Pods => scope.pod_rows(),
-            Query::Events => scope.events(&self.stores.cluster.client).await?,
+            Query::Events => scope.events(self.stores.client).await?,
             Query::Logs(query) => {
                 Response::Logs(logs::page(self.stores.cluster, &scope, query).await)
             }

@@ -107,7 +107,7 @@ impl Remover<'_> {
             info!(workload = %key, "removed");
         }
         self.stores.authors.forget(key);
-        self.stores.ledger.uplink.permits().fences.forget(key);
+        self.stores.uplink.permits().fences.forget(key);
         self.stores.ledger.confirm_removal(key, removal.epoch).await
     }
 
@@ -128,7 +128,7 @@ impl Remover<'_> {
             host: self.stores.cluster.member.clone(),
             removal,
         };
-        if let Err(why) = self.stores.ledger.uplink.certify(statement).await {
+        if let Err(why) = self.stores.uplink.certify(statement).await {
             self.reporter.removing(
                 key,
                 removal.epoch,
@@ -215,7 +215,7 @@ impl Remover<'_> {
         let made = inventory.made_namespace.clone();
         if let Some(made) = made.filter(|_| keep == Keep::Everything) {
             // Before the first object loses its marks: afterwards nobody knows that it was to stay.
-            namespace::keep(&self.stores.cluster.client, &made).await?;
+            namespace::keep(self.stores.client, &made).await?;
         }
         Box::pin(self.make_plain(key, &inventory, removal)).await?;
         let removed = remove(self.stores.objects, key, &terms, &mut inventory, &all).await;
@@ -234,10 +234,7 @@ impl Remover<'_> {
             info!(workload = %key, left, "object retained");
         }
         if !pending.is_empty() {
-            self.stores
-                .inventories
-                .lock()
-                .insert(key.clone(), inventory);
+            self.stores.inventories.put(key, inventory);
             return Ok(pending);
         }
         self.stores.waits.set(key, &BTreeSet::new());
@@ -271,10 +268,7 @@ impl Remover<'_> {
             moves: false,
         };
         remove(self.stores.objects, key, &terms, &mut inventory, &ids).await?;
-        self.stores
-            .inventories
-            .lock()
-            .insert(key.clone(), inventory);
+        self.stores.inventories.put(key, inventory);
         Ok(())
     }
 }

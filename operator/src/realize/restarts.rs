@@ -100,16 +100,15 @@ impl Restarts<'_> {
         let Some(asked) = asked.filter(|asked| asked.member == self.stores.cluster.member) else {
             return Ok(());
         };
-        let known = self.stores.inventories.lock().get(key).cloned();
+        let known = self.stores.inventories.get(key);
         let Some(mut known) = known.filter(|known| known.restarted < Some(asked.epoch)) else {
             return Ok(());
         };
         let objects = self.stores.inventories.live_objects(key, self.stores.live);
-        let scope = Scope::read(&self.stores.cluster.client, &objects).await?;
+        let scope = Scope::read(self.stores.client, &objects).await?;
         // The successor of the pod may have the same name, so the request is recorded before the deletion.
         known.restarted = Some(asked.epoch);
-        inventory::write(self.stores.cluster, key, &known).await?;
-        self.stores.inventories.lock().insert(key.clone(), known);
+        self.stores.inventories.store(key, known).await?;
         match scope
             .pods
             .iter()

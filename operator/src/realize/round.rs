@@ -206,7 +206,7 @@ impl Rounds<'_> {
 
     /// Resolves the targets of the workload's host names. No watch shows a new address in DNS, or that an ACME challenge has expired.
     async fn resolve_host_names(&self, key: &WorkloadKey) -> Next {
-        let (workloads, client) = (self.stores.workloads, &self.stores.cluster.client);
+        let (workloads, client) = (self.stores.workloads, self.stores.client);
         let resolving = workloads.resolve_targets(key, self.stores.live, client);
         if resolving.await || !self.reporter.challenges(key).is_empty() {
             return Next::After(RESOLVE_EVERY);
@@ -254,9 +254,7 @@ impl Rounds<'_> {
         let runs_single = self
             .stores
             .inventories
-            .lock()
-            .get(key)
-            .is_some_and(Inventory::stops_with_lease);
+            .has(key, Inventory::stops_with_lease);
         if runs_single && !self.stores.ledger.holds_lease() {
             return Err(self.await_lease(key, placement));
         }
@@ -300,12 +298,9 @@ impl Rounds<'_> {
 
     /// Reports a placement that has stopped. The next round is due soon, because a heartbeat may be acknowledged just after the lease has ended.
     fn await_lease(&self, key: &WorkloadKey, placement: &AssignedPlacement) -> Next {
-        let runs_on = self
-            .stores
-            .inventories
-            .lock()
-            .get(key)
-            .is_some_and(|known| !self.stores.ledger.permit_left(key, known).is_zero());
+        let runs_on = self.stores.inventories.has(key, |known| {
+            !self.stores.ledger.permit_left(key, known).is_zero()
+        });
         if !runs_on {
             self.reporter.stopped(key, placement);
         }

@@ -61,6 +61,8 @@ pub async fn run(
     let objects = &Objects::new(cluster.client.clone());
     let stores = Stores {
         cluster,
+        client: &cluster.client,
+        uplink,
         ledger: Ledger { uplink },
         terms,
         authors: &Authors::new(membership.clone(), uplink.clone()),
@@ -78,7 +80,7 @@ pub async fn run(
 
 /// Gives each job the jobs that it calls, and runs them.
 async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &CancellationToken) {
-    let (circles, reports) = (Circles::new(stores.ledger.uplink.clone()), Mutex::default());
+    let (circles, reports) = (Circles::new(stores.uplink.clone()), Mutex::default());
     let reporter = &Reporter { stores, reports };
     let bundles = &Bundles { stores, reporter };
     let guests = &Guests { stores, reporter };

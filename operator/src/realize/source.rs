@@ -156,7 +156,7 @@ impl Sources<'_> {
         built: &mut Built<'_>,
     ) -> Result<Option<String>, CallError> {
         let namespace = &observed.namespace;
-        if !allows_sources(&self.stores.cluster.client, namespace).await? {
+        if !allows_sources(self.stores.client, namespace).await? {
             return Ok(Some(format!(
                 "the label `{SOURCE_LABEL}=allowed` on namespace '{namespace}'"
             )));

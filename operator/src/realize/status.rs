@@ -86,9 +86,7 @@ impl Reporter<'_> {
         let stay = self
             .stores
             .inventories
-            .lock()
-            .get(key)
-            .map(|inventory| inventory.stay)
+            .read(key, |inventory| inventory.stay)
             .unwrap_or_default();
         self.publish(
             key,
@@ -148,7 +146,7 @@ impl Reporter<'_> {
             warn!(workload = %key, message = report.message, "placement failed");
         }
         reports.placements.insert(key.clone(), report.into());
-        self.stores.ledger.uplink.report(reports.clone());
+        self.stores.uplink.report(reports.clone());
     }
 
     /// The report about the workload's revision, and whether traffic has to stay away from this host.
@@ -202,7 +200,7 @@ impl Reporter<'_> {
             .members
             .get(&self.stores.cluster.member)
             .map(|row| row.key);
-        let ring = self.stores.ledger.uplink.ring();
+        let ring = self.stores.uplink.ring();
         let signer = ring.known(|public| own_key == Some(*public)).clone();
         Some(HostNames {
             targets,
@@ -254,7 +252,7 @@ impl Reporter<'_> {
             self.stores
                 .live
                 .forget_gone(|key| slice.placements.contains_key(key));
-            self.stores.ledger.uplink.report(reports.clone());
+            self.stores.uplink.report(reports.clone());
         }
     }
 }

@@ -14,10 +14,13 @@ use crate::{
     authors::Authors,
     cluster::{Cluster, agenda::Agenda},
     observe::Terms,
+    uplink::Uplink,
 };
 
 pub(crate) struct Stores<'a> {
     pub(crate) cluster: &'a Cluster,
+    pub(crate) client: &'a kube::Client,
+    pub(crate) uplink: &'a Uplink,
     pub(crate) ledger: Ledger<'a>,
     pub(crate) terms: &'a Terms,
     pub(crate) authors: &'a Authors,

@@ -58,13 +58,10 @@ impl Tenures<'_> {
         let Some(orders) = own.filter(|_| !has_started && !is_on(Mutation::KeepPromise)) else {
             return Ok(Duration::ZERO);
         };
-        let (promised, read_at) = (
-            &self.stores.ledger.uplink.permits().promised,
-            Instant::now(),
-        );
+        let (promised, read_at) = (&self.stores.uplink.permits().promised, Instant::now());
         promised
             .read(&Api::namespaced(
-                self.stores.cluster.client.clone(),
+                self.stores.client.clone(),
                 &self.stores.cluster.namespace,
             ))
             .await?;
@@ -94,8 +91,7 @@ impl Tenures<'_> {
             })
         });
         if let Some(changed) = changed {
-            inventory::write(self.stores.cluster, key, &changed).await?;
-            self.stores.inventories.lock().insert(key.clone(), changed);
+            self.stores.inventories.store(key, changed).await?;
         }
         Ok(())
     }
@@ -166,7 +162,6 @@ impl Tenures<'_> {
             .collect();
         let (waited, is_complete) = self
             .stores
-            .ledger
             .uplink
             .permits()
             .fences

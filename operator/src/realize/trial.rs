@@ -30,14 +30,14 @@ impl Trials<'_> {
     /// Answers one trial at a time. Runs until it is dropped.
     pub(super) async fn answer_trials(&self) {
         loop {
-            let asked = self.stores.ledger.uplink.next_trial().await;
+            let asked = self.stores.uplink.next_trial().await;
             let tried = timeout(WITHIN, Box::pin(self.try_out(&asked.trial))).await;
             let tried = tried.unwrap_or_else(|_| {
                 let within = WITHIN.as_secs();
                 Err(format!("its API server timed out after {within} s"))
             });
             let tried = tried.unwrap_or_else(Tried::refused);
-            self.stores.ledger.uplink.tried(&asked, tried).await;
+            self.stores.uplink.tried(&asked, tried).await;
         }
     }
 

@@ -228,7 +228,7 @@ impl Round<'_> {
     async fn prepare(&mut self) -> Result<(), (String, CallError)> {
         let namespaces = self.host.namespaces;
         let _kept = namespaces.keep().await;
-        let client = &self.stores.cluster.client;
+        let client = self.stores.client;
         let consent = self.verified.consent();
         let subject = || format!("Namespace '{}'", consent.namespace);
         let ours = namespaces.check(client, consent).await;
@@ -268,10 +268,7 @@ impl Round<'_> {
     /// Writes the inventory. This process knows it before the API server does, so that it can stop the objects that it is about to apply.
     pub(super) async fn write_inventory(&self) -> Result<(), (String, CallError)> {
         let known = self.inventory.clone();
-        self.stores
-            .inventories
-            .lock()
-            .insert(self.key().clone(), known);
+        self.stores.inventories.put(self.key(), known);
         let written = inventory::write(self.stores.cluster, self.key(), &self.inventory).await;
         written.map_err(|error| ("inventory".to_owned(), error))
     }

@@ -43,7 +43,7 @@ impl Round<'_> {
     /// The workload's Namespace, read at most once per round; empty if it does not exist.
     async fn current_namespace(&self) -> Result<&Namespace, CallError> {
         let read = || async {
-            let api: Api<Namespace> = Api::all(self.stores.cluster.client.clone());
+            let api: Api<Namespace> = Api::all(self.stores.client.clone());
             let found = optional(api.get(&self.verified.consent().namespace)).await?;
             Ok(Box::new(found.unwrap_or_default()))
         };

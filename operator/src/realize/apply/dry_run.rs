@@ -40,7 +40,7 @@ impl Host<'_> {
         } = built;
         let usable = self
             .namespaces
-            .check(&self.stores.cluster.client, verified.consent())
+            .check(self.stores.client, verified.consent())
             .await;
         usable.map_err(|error| format!("Namespace '{}': {error}", verified.consent().namespace))?;
         let inventory = verified.take_inventory();

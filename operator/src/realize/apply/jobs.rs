@@ -72,8 +72,7 @@ impl Round<'_> {
             None if is_known => {
                 let consent = self.verified.consent();
                 if let Some(queue) = &consent.limits.queue {
-                    kueue::open_guest_queue(&self.stores.cluster.client, &consent.namespace, queue)
-                        .await?;
+                    kueue::open_guest_queue(self.stores.client, &consent.namespace, queue).await?;
                 }
                 Ok(false)
             }

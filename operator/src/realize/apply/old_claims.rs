@@ -17,12 +17,7 @@ impl Round<'_> {
     /// Whether the workload is placed here again before its objects from an earlier stay were removed.
     pub(super) fn has_returned(&self) -> bool {
         let key = self.key();
-        let applied = self
-            .stores
-            .inventories
-            .lock()
-            .get(key)
-            .map(|known| known.epoch);
+        let applied = self.stores.inventories.read(key, |known| known.epoch);
         applied.is_some_and(|epoch| {
             let last = self.stores.workloads.record(key);
             Record::is_return(last.as_ref(), epoch, self.verified.placement())

@@ -23,7 +23,7 @@ impl Copies<'_> {
     }
 
     async fn takes_writes(&self, key: &WorkloadKey) -> Result<bool, CallError> {
-        let Some(inventory) = self.stores.inventories.lock().get(key).cloned() else {
+        let Some(inventory) = self.stores.inventories.get(key) else {
             return Ok(false);
         };
         if let Some(observed) = &inventory.source

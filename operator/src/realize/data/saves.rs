@@ -54,8 +54,7 @@ impl Copies<'_> {
     async fn run_job(&self, key: &WorkloadKey, save: &Save) -> Result<Option<String>, CallError> {
         let namespace = &save.cluster.namespace;
         let cluster = self.fetch(&save.cluster).await?;
-        let api =
-            Api::<PersistentVolumeClaim>::namespaced(self.stores.cluster.client.clone(), namespace);
+        let api = Api::<PersistentVolumeClaim>::namespaced(self.stores.client.clone(), namespace);
         let which = ListParams::default().labels(&format!("cnpg.io/cluster={}", save.cluster.name));
         let claims = bounded(api.list(&which)).await?;
         let claims: Vec<_> = claims.iter().map(|claim| json!(claim)).collect();

@@ -15,9 +15,7 @@ impl Copies<'_> {
         let is_stored = self
             .stores
             .inventories
-            .lock()
-            .get(key)
-            .is_some_and(|known| known.worked == Some(epoch));
+            .has(key, |known| known.worked == Some(epoch));
         let has_worked = self.stores.workloads.with_copy(key, epoch, |watched| {
             watched.start.has_worked |= is_stored;
             Some(watched.start.has_worked)
@@ -31,8 +29,7 @@ impl Copies<'_> {
             .cloned();
         if let Some(mut known) = known {
             known.worked = Some(epoch);
-            inventory::write(self.stores.cluster, key, &known).await?;
-            self.stores.inventories.lock().insert(key.clone(), known);
+            self.stores.inventories.store(key, known).await?;
         }
         Ok(())
     }

@@ -82,7 +82,7 @@ impl Gates<'_> {
         {
             let objects = self.stores.inventories.live_objects(key, self.stores.live);
             // Without this list, the first check counts all pods as old.
-            if let Ok(scope) = Scope::read(&self.stores.cluster.client, &objects).await {
+            if let Ok(scope) = Scope::read(self.stores.client, &objects).await {
                 self.stores
                     .workloads
                     .with_test(key, |test| test.old_pods = Some(OldPods::of(&scope.pods)));

@@ -40,7 +40,7 @@ impl Gates<'_> {
             return Some(self.unready(key));
         }
         let objects = self.stores.inventories.live_objects(key, self.stores.live);
-        let scope = match Scope::read(&self.stores.cluster.client, &objects).await {
+        let scope = match Scope::read(self.stores.client, &objects).await {
             Ok(scope) => scope,
             Err(error) => {
                 return Some(Reading::Inconclusive(format!(

@@ -34,7 +34,7 @@ impl Guests<'_> {
             .borrow()
             .clone()
             .unwrap_or_default();
-        let is_revoked = self.stores.ledger.uplink.standing().borrow().revoked;
+        let is_revoked = self.stores.uplink.standing().borrow().revoked;
         let mut inventories = self.stores.inventories.lock();
         let before = inventories
             .get(verified.key())

@@ -85,7 +85,7 @@ impl Guests<'_> {
                 objects.stop(&Running::new(id, entry, how)).await?;
             }
             if let (Scope::All, Some(made)) = (scope, &inventory.made_namespace) {
-                namespace::keep(&self.stores.cluster.client, made).await?;
+                namespace::keep(self.stores.client, made).await?;
             }
             return Ok(true);
         }

@@ -72,7 +72,7 @@ impl Guests<'_> {
         let inventory = self.running_guest(key)?;
         let hosting = self.stores.terms.hosting.borrow().clone()?;
         let revoked = {
-            let standing = self.stores.ledger.uplink.standing();
+            let standing = self.stores.uplink.standing();
             let standing = standing.borrow();
             (standing.revoked || standing.attached).then_some(standing.revoked)
         };
@@ -98,7 +98,12 @@ impl Guests<'_> {
                 .and_then(|slice| slice.placements.get(key).cloned());
             Box::pin(self.stores.inventories.migrate(key, placement.as_deref())).await?;
             if let Some(inventory) = self.running_guest(key) {
-                Box::pin(self.store(key, Inventory { stay, ..inventory })).await?;
+                Box::pin(
+                    self.stores
+                        .inventories
+                        .store(key, Inventory { stay, ..inventory }),
+                )
+                .await?;
             }
             if let Some(notice) = notice_message(stay) {
                 info!(workload = %key, notice, "started a guest's notice period");
@@ -127,18 +132,9 @@ impl Guests<'_> {
         if pending.is_empty() {
             inventory.objects.clear();
             inventory.stay.ended = true;
-            self.store(key, inventory).await?;
+            self.stores.inventories.store(key, inventory).await?;
             info!(workload = %key, "evicted a guest whose notice period expired");
         }
         Ok(pending)
-    }
-
-    async fn store(&self, key: &WorkloadKey, inventory: Inventory) -> Result<(), CallError> {
-        inventory::write(self.stores.cluster, key, &inventory).await?;
-        self.stores
-            .inventories
-            .lock()
-            .insert(key.clone(), inventory);
-        Ok(())
     }
 }

@@ -42,6 +42,31 @@ impl<'a> Inventories<'a> {
         self.known.lock()
     }
 
+    pub(crate) fn read<T>(&self, key: &WorkloadKey, part: impl Fn(&Inventory) -> T) -> Option<T> {
+        self.lock().get(key).map(part)
+    }
+
+    pub(crate) fn get(&self, key: &WorkloadKey) -> Option<Inventory> {
+        self.read(key, Clone::clone)
+    }
+
+    /// Whether the workload has an inventory with this property.
+    pub(crate) fn has(&self, key: &WorkloadKey, property: impl Fn(&Inventory) -> bool) -> bool {
+        self.read(key, property) == Some(true)
+    }
+
+    /// Replaces an inventory in memory only.
+    pub(crate) fn put(&self, key: &WorkloadKey, inventory: Inventory) {
+        self.lock().insert(key.clone(), inventory);
+    }
+
+    /// Replaces an inventory in the API server, and then in memory.
+    pub(crate) async fn store(&self, key: &WorkloadKey, new: Inventory) -> Result<(), CallError> {
+        inventory::write(self.cluster, key, &new).await?;
+        self.put(key, new);
+        Ok(())
+    }
+
     /// The workload's objects that have Hanse's marks.
     pub(crate) fn marked(&self, key: &WorkloadKey) -> Vec<(ObjectId, ScalePath)> {
         self.lock()

@@ -133,7 +133,7 @@ impl Stopper<'_> {
         let Some(patience) = terms.and_then(|(_, terms)| terms.patience.limit()) else {
             return false;
         };
-        let lease_ends = self.stores.ledger.uplink.standing().borrow().lease_ends;
+        let lease_ends = self.stores.uplink.standing().borrow().lease_ends;
         let was_overdue = lease_ends.is_none_or(|ends| ends + patience + ATTACHES_WITHIN < began);
         inventory.source.is_some()
             && was_overdue
@@ -181,13 +181,7 @@ impl Stopper<'_> {
         else {
             return;
         };
-        let inventory = self
-            .stores
-            .inventories
-            .lock()
-            .get(key)
-            .cloned()
-            .unwrap_or_default();
+        let inventory = self.stores.inventories.get(key).unwrap_or_default();
         let is_same = stopped.placement == Some((placement.epoch, placement.generation))
             && self.stores.ledger.still_hosts(key);
         if !is_same || inventory.permit.is_none() || inventory.stay.notice.is_some() {
@@ -227,7 +221,7 @@ impl Stopper<'_> {
 
     /// Waits until this member's lease may be over.
     async fn lease_ends(&self) {
-        let mut standing = self.stores.ledger.uplink.standing();
+        let mut standing = self.stores.uplink.standing();
         let ends = standing.borrow().lease_ends;
         if let Some(ends) = ends {
             // A suspend of the machine ends it early.
@@ -275,7 +269,7 @@ impl Stopper<'_> {
             .permit
             .as_ref()
             .is_some_and(|permit| permit.fenced_in.is_some())
-            && self.stores.ledger.uplink.permits().fences.is_guarding(key)
+            && self.stores.uplink.permits().fences.is_guarding(key)
             && self.stores.ledger.still_hosts(key)
             && self
                 .stops

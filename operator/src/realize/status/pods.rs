@@ -63,11 +63,7 @@ impl Reporter<'_> {
             if let Some(mut live) = self.stores.live.get(&id)
                 && waive_progress_deadline(&mut live)
                 && let Some(labels) = labels_of_pods(&live)
-                && let Some(pods) = self
-                    .stores
-                    .pods
-                    .of(&self.stores.cluster.client, &id.namespace)
-                    .await
+                && let Some(pods) = self.stores.pods.of(self.stores.client, &id.namespace).await
                 && pods.are_starting(&labels, self.stores.cluster.clock.now().0)
             {
                 slow.insert(id);
@@ -105,7 +101,7 @@ impl Reporter<'_> {
             .stores
             .pods
             .of(
-                &self.stores.cluster.client,
+                self.stores.client,
                 objects.first()?["metadata"]["namespace"].as_str()?,
             )
             .await?;
