@@ -9,6 +9,7 @@
 //! - [`active`]: whether this operator acts, or another of the same member.
 //! - [`changes`]: that objects of a kind changed.
 //! - [`agenda`]: work to be done per key. [`backlog`]: how much of it waits, so that statuses do not delay it.
+//! - [`terms`]: the grants and attributes by which this cluster hosts.
 //! - [`watched`], [`local`]: the objects of one kind, and Hanse's own kinds, each kept up to date by one watch.
 
 mod access;
@@ -29,6 +30,7 @@ pub(crate) mod promised;
 mod restart;
 mod sources;
 mod status;
+pub(crate) mod terms;
 pub(crate) mod watched;
 
 pub use access::Cluster;

@@ -31,7 +31,7 @@ use tracing::{info, warn};
 use crate::{
     cluster::optional,
     environment::Environment,
-    identity::{KeptMembership, Membership},
+    identity::{KeptMembership, Membership, OwnMember as _},
     invitation::Invitation,
     ops::readiness::Readiness,
     peer::{
@@ -39,7 +39,6 @@ use crate::{
         proto::federation::{JoinRequest, JoinResponse, federation_client::FederationClient},
         redirect::named_by,
     },
-    replicate::witness::OwnMember as _,
     settings::{Entry, Settings},
     uplink::{Uplink, voters_of},
 };

@@ -23,9 +23,11 @@ use tokio::{
     task::{block_in_place, spawn_blocking},
 };
 
-pub(crate) use self::suspends::Suspends;
+pub use self::seed::seed_engines_of_this_thread;
+pub(crate) use self::{seed::generator, suspends::Suspends};
 use crate::peer::{Network, TcpNetwork};
 
+mod seed;
 mod suspends;
 
 /// The environment of an operator.

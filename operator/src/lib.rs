@@ -27,6 +27,8 @@ pub mod cluster;
 pub mod enter;
 pub mod environment;
 pub mod fence;
+#[cfg(test)]
+mod fixture;
 pub mod gateway;
 pub mod identity;
 pub mod invitation;

@@ -39,8 +39,6 @@ use crate::{
 };
 
 mod convert;
-#[cfg(test)]
-pub(crate) mod fixture;
 mod level;
 pub(crate) mod member;
 mod problems;
@@ -51,11 +49,9 @@ mod standards;
 mod usage;
 mod workloads;
 
+pub use crate::cluster::terms::{Publication, Terms, TermsSender, terms};
+pub use member::capacity::report_capacity;
 pub(crate) use member::hosting_policy;
-pub use member::{
-    capacity::report_capacity,
-    terms::{Publication, Terms, TermsSender, terms},
-};
 pub use problems::{Accepted, Notes, Problem, Problems};
 pub(crate) use workloads::object_key;
 #[cfg(test)]
@@ -64,7 +60,7 @@ pub use workloads::{gitops::Divergence, readers::CircleReaders};
 
 // The paths of earlier releases.
 #[doc(hidden)]
-pub use self::{member::terms::TermsSender as TermsKept, problems::Problem as Fault};
+pub use self::{TermsSender as TermsKept, problems::Problem as Fault};
 #[doc(hidden)]
 pub type Faults = Problems<WorkloadKey>;
 

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use self::cipher::MAX_PLAIN_BYTES;
 pub(crate) use self::cipher::{AgeKey, seal_to};
-use crate::{environment::Entropy, replicate::witness::OwnMember as _, uplink::Uplink};
+use crate::{environment::Entropy, identity::OwnMember as _, uplink::Uplink};
 
 mod cipher;
 

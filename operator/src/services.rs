@@ -20,7 +20,11 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use tokio_util::sync::CancellationToken;
 
 use self::{round::Rounds, views::Views, watches::Watches};
-use crate::{cluster::Cluster, observe::Terms, settings::gateway::GatewaySettings, uplink::Uplink};
+use crate::{
+    cluster::{Cluster, terms::Terms},
+    settings::gateway::GatewaySettings,
+    uplink::Uplink,
+};
 
 /// The key of the gateway's seeds in its Secret.
 pub(crate) const SEEDS_KEY: &str = "seeds";

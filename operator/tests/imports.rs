@@ -31,7 +31,7 @@ const LAYERS: [(&str, &[&str], &str); 4] = [
     (
         "src",
         &[],
-        "peer environment identity invitation settings cluster replicate uplink voter authors seal observe realize report names \
+        "peer environment identity invitation settings cluster uplink authors seal replicate voter observe realize report names \
          services ops fence gateway backup enter run",
     ),
     (

@@ -21,8 +21,7 @@ use tracing::{error, warn};
 
 use crate::{
     cluster::{merging, optional},
-    identity::{KeptMembership, Membership},
-    replicate::witness::OwnMember as _,
+    identity::{KeptMembership, Membership, OwnMember as _},
     replicate::{backup::RESTORED, ledger::Ledger, volume::Replicas},
     uplink::Uplink,
 };

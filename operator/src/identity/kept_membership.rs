@@ -1,6 +1,9 @@
 //! The membership of a running operator: in its file, and for everybody who follows it.
 
-use std::{path::Path, path::PathBuf, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;

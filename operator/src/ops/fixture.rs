@@ -9,7 +9,7 @@ use hanse_core::{
 };
 use serde_json::{Value, json};
 
-use crate::observe::fixture::{owned, slice};
+use crate::fixture::{owned, slice};
 
 /// Revision 2 of `acme/shop/web` on the hosts `a` and `b`, of which `lost` has no lease. `changes` replaces fields of a rollout that has
 /// just begun.

@@ -386,7 +386,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::observe::fixture::{owned, slice};
+    use crate::fixture::{owned, slice};
 
     fn held(epoch: u64) -> Lease {
         Lease::Held {

@@ -27,13 +27,15 @@ use super::{
     Credentials, MAX_STRANGER_MESSAGE_BYTES, MemberKeys, Network, Peer, Peers, Refusals, Services,
     connections::{MAX_PER_KEY, MAX_STRANGERS, STRANGER_LIMIT},
     peer_key,
-    proto::federation::{
-        Down, JoinRequest, JoinResponse, RelayedAcknowledgements, RelayedHeartbeat,
-        RelayedHeartbeats, Up,
-        federation_client::FederationClient,
-        federation_server::{Federation, FederationServer},
+    proto::{
+        federation::{
+            Down, JoinRequest, JoinResponse, RelayedAcknowledgements, RelayedHeartbeat,
+            RelayedHeartbeats, Up,
+            federation_client::FederationClient,
+            federation_server::{Federation, FederationServer},
+        },
+        raft::{VoteRequest, raft_client::RaftClient},
     },
-    proto::raft::{VoteRequest, raft_client::RaftClient},
     serve,
 };
 use wire::Wire;

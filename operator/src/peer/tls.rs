@@ -22,7 +22,10 @@ use rustls::{
     server::danger::{ClientCertVerified, ClientCertVerifier},
     version::TLS13,
 };
-use x509_parser::{oid_registry::OID_SIG_ED25519, prelude::FromDer, prelude::X509Certificate};
+use x509_parser::{
+    oid_registry::OID_SIG_ED25519,
+    prelude::{FromDer, X509Certificate},
+};
 
 use super::credentials::{Credentials, keys_of};
 

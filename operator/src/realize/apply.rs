@@ -63,7 +63,7 @@ use super::{
         injected,
         inventory::Inventory,
         owned::{fingerprint, is_drift, light},
-        waits::{self},
+        waits,
     },
     remove::waves::Terms,
     state::record::Record,

@@ -15,11 +15,11 @@ use tracing::{info, warn};
 
 use super::{
     build::verify::Verified,
-    objects::{Actor, id::ObjectId, inventory, scope::Scope},
+    objects::{Actor, id::ObjectId, scope::Scope},
     status::findings::WATCH_FAILED,
     stores::Stores,
 };
-use crate::{cluster::CallError, cluster::agenda::Next};
+use crate::cluster::{CallError, agenda::Next};
 
 pub(super) struct Restarts<'a> {
     pub(super) stores: &'a Stores<'a>,

@@ -37,9 +37,9 @@ use crate::{
     cluster::{
         Cluster,
         agenda::{Agenda, Next},
+        terms::Terms,
     },
     identity::KeptMembership,
-    observe::Terms,
     seal::Circles,
     uplink::Uplink,
 };

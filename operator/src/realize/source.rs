@@ -32,10 +32,7 @@ use super::{
     status::findings::Findings,
     stores::Stores,
 };
-use crate::{
-    cluster::agenda::Next,
-    cluster::{CallError, Cluster, allows_sources},
-};
+use crate::cluster::{CallError, Cluster, agenda::Next, allows_sources};
 
 /// The kinds without a health or an address.
 const PASSIVE_KINDS: [&str; 4] = [

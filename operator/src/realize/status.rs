@@ -26,7 +26,7 @@ use self::{
     report::{HostNames, Outcome, Surroundings},
 };
 use super::{state::copy::start::Pods, stores::Stores};
-use crate::{cluster::agenda::Next, replicate::witness::OwnMember as _};
+use crate::{cluster::agenda::Next, identity::OwnMember as _};
 
 pub(super) struct Reporter<'a> {
     pub(super) stores: &'a Stores<'a>,

@@ -12,8 +12,7 @@ use super::{
 };
 use crate::{
     authors::Authors,
-    cluster::{Cluster, agenda::Agenda},
-    observe::Terms,
+    cluster::{Cluster, agenda::Agenda, terms::Terms},
     uplink::Uplink,
 };
 

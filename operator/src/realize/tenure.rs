@@ -17,7 +17,7 @@ use kube::{Api, api::ListParams};
 use tokio::time::Instant;
 
 use super::{
-    objects::inventory::{self, Inventory, Permit},
+    objects::inventory::{Inventory, Permit},
     stores::Stores,
 };
 use crate::cluster::CallError;

@@ -9,18 +9,7 @@ use openraft::{
 use tokio::sync::watch;
 
 use super::{engine::TypeConfig, machine::Raft};
-
-/// Who leads, as far as this voter knows.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Leadership {
-    /// The leader, once one is known.
-    pub leader: Option<NodeId>,
-    /// Its term; grows with every election.
-    pub term: u64,
-    /// Whether it is this node. A newer leader may exist already: before acting on this, call
-    /// [`Ledger::confirm_leadership`](super::ledger::Ledger::confirm_leadership).
-    pub is_self: bool,
-}
+pub use crate::uplink::Leadership;
 
 /// Publishes the leader that the engine reports. Ends with the engine.
 pub(super) fn watch(raft: &Raft) -> watch::Receiver<Leadership> {

@@ -10,8 +10,7 @@ use hanse_core::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// How often a member repeats its petition.
-pub const PETITION_EVERY: Duration = Duration::from_secs(2);
+pub use crate::uplink::PETITION_EVERY;
 
 /// How long a petition counts, and how long a leader is shunned for a forbidden entry.
 const REMEMBERED: Duration = Duration::from_secs(20);

@@ -21,8 +21,7 @@ use rand::Rng as _;
 use redb::StorageBackend;
 use sha2::{Digest as _, Sha256};
 
-use super::runtime;
-use crate::environment::Directory;
+use crate::environment::{Directory, generator};
 
 /// The file.
 const FILE: &str = "log.tail";
@@ -115,7 +114,7 @@ impl Tail {
     /// A key for the next round.
     pub(super) fn new_key() -> Key {
         let mut key = Key::default();
-        runtime::generator().fill_bytes(&mut key);
+        generator().fill_bytes(&mut key);
         key
     }
 

@@ -258,7 +258,7 @@ mod tests {
     use k8s_openapi::jiff::Timestamp;
 
     use super::*;
-    use crate::observe::fixture::slice;
+    use crate::fixture::slice;
 
     fn status_of(slice: Option<&Slice>, attached: bool, quorate: bool) -> FederationStatus {
         let question = Question {

@@ -116,7 +116,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::observe::fixture::slice;
+    use crate::fixture::slice;
 
     fn grant(name: &str, owner: &str, kind: &str) -> NamedGrant {
         let kind = GroupKind {

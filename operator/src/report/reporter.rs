@@ -3,8 +3,7 @@
 use std::{pin::pin, sync::Arc};
 
 use hanse_core::{
-    id::MemberName,
-    id::PublicKey,
+    id::{MemberName, PublicKey},
     slice::{MemberView, Slice},
 };
 use hanse_crds::{Federation, HostingPolicy, Member, MemberSpec, names};
@@ -25,9 +24,9 @@ use super::{
     write::{AFTER_FAILURE, Growth, PACE, write},
 };
 use crate::{
-    cluster::{CallError, Cluster, Failures, Local, bounded, creating, kueue},
+    cluster::{CallError, Cluster, Failures, Local, bounded, creating, kueue, terms::Terms},
     observe::{
-        AllProblems, Terms,
+        AllProblems,
         hosting_policy::{named_grants, warnings_of},
         member::spec_of,
     },

@@ -14,8 +14,8 @@ use super::watches::Watches;
 use crate::{
     cluster::Cluster,
     environment::PodAccess,
+    identity::OwnMember as _,
     peer::tunnel::{Identity, Request, gateway_seeds},
-    replicate::witness::OwnMember as _,
     uplink::Uplink,
 };
 

@@ -26,8 +26,8 @@ use tracing::{info, warn};
 use super::{SEEDS_KEY, objects::slice_selector, watches::Watches};
 use crate::{
     cluster::{CallError, Cluster, Failures, bounded, merging, optional},
+    identity::OwnMember as _,
     peer::tunnel::{Identity, gateway_seeds},
-    replicate::witness::OwnMember as _,
     uplink::Uplink,
 };
 

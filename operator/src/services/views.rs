@@ -20,8 +20,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    cluster::{Cluster, agenda::Agenda},
-    observe::Terms,
+    cluster::{Cluster, agenda::Agenda, terms::Terms},
     uplink::{Certificates, Confirmations, Uplink},
 };
 

@@ -36,7 +36,7 @@ use crate::{
         revocation::is_revoked,
         succession::offered_by,
     },
-    replicate::leadership::Leadership,
+    uplink::Leadership,
 };
 
 /// Messages buffered for a voter. A full buffer shows that the voter does not read its stream.

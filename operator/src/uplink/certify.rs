@@ -14,10 +14,7 @@ use rand::RngExt as _;
 use tokio::time::timeout;
 
 use super::handle::Uplink;
-use crate::{
-    invitation::Anchor,
-    replicate::{runtime::generator, witness::OwnMember},
-};
+use crate::{environment::generator, identity::OwnMember, invitation::Anchor};
 
 /// Why a statement has no certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -140,7 +140,7 @@ mod tests {
     use hanse_core::slice::Parts;
 
     use super::*;
-    use crate::observe::fixture::slice;
+    use crate::fixture::slice;
 
     fn whole(index: u64) -> Vec<u8> {
         let update = SliceUpdate::Whole {

@@ -10,12 +10,12 @@ use rand::RngExt as _;
 
 use super::attach::StreamEnd;
 use crate::{
+    environment::generator,
     identity::Membership,
     peer::{
         lease_key::LeaseKey,
         proto::federation::{Acknowledgement, Welcome},
     },
-    replicate::runtime::generator,
 };
 
 /// The leader of the open stream.

@@ -14,8 +14,10 @@ use crate::{
         Peer,
         proto::raft::{PetitionRequest, raft_client::RaftClient},
     },
-    replicate::shunned::PETITION_EVERY,
 };
+
+/// How often a member repeats its petition.
+pub const PETITION_EVERY: Duration = Duration::from_secs(2);
 
 /// How often a member checks that its leader still has a quorum, for each thousand members.
 const CHECK_EVERY: Duration = Duration::from_secs(30);

@@ -30,7 +30,7 @@ use crate::{
         Acknowledgement, Heartbeat, RelayedAcknowledgements, RelayedHeartbeat, RelayedHeartbeats,
         federation_client::FederationClient,
     },
-    replicate::leadership::Leadership,
+    uplink::Leadership,
 };
 
 /// How long heartbeats are collected: little of the shortest interval between two of a member, which is 50 ms.

@@ -17,7 +17,10 @@ use hanse_core::{
 };
 use parking_lot::Mutex;
 use tokio::{
-    sync::{broadcast, watch, watch::error::RecvError},
+    sync::{
+        broadcast,
+        watch::{self, error::RecvError},
+    },
     time::{Instant, sleep_until},
 };
 

@@ -9,9 +9,9 @@ use hanse_core::{
 };
 
 use super::leader_state::LeaderState;
-use crate::{
-    peer::lease_key::LeaseKey,
-    peer::proto::federation::{
+use crate::peer::{
+    lease_key::LeaseKey,
+    proto::federation::{
         Acknowledgement, Heartbeat, RelayedAcknowledgement, RelayedAcknowledgements,
         RelayedHeartbeat, RelayedHeartbeats,
     },

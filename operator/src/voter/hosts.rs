@@ -20,9 +20,9 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use crate::{
-    peer::lease_key::LeaseKey,
-    peer::proto::federation::{self, Down, down},
+use crate::peer::{
+    lease_key::LeaseKey,
+    proto::federation::{self, Down, down},
 };
 
 /// How long a host may take: a call of its API server for each object, and one more for some.

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     peer::proto::federation::{Down, Up, up},
-    replicate::leadership::Leadership,
+    uplink::Leadership,
 };
 
 /// What a member sends, for a call to the leader; heartbeats go with those of others where they can. The member is read on when that call

@@ -55,8 +55,8 @@ use crate::{
         },
         redirect::ask_instead,
     },
-    replicate::{leadership::Leadership, ledger::Ledger},
-    uplink::{LocalVoter, voters_of},
+    replicate::ledger::Ledger,
+    uplink::{Leadership, LocalVoter, voters_of},
 };
 
 /// How long a member may take to send Hello after it opened a stream.

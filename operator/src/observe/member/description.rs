@@ -299,7 +299,7 @@ mod tests {
     use hanse_core::selector::Effect;
 
     use super::*;
-    use crate::observe::fixture::slice;
+    use crate::fixture::slice;
 
     fn attributes(region: &str) -> Attributes {
         Attributes {

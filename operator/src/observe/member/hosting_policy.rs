@@ -1,7 +1,7 @@
 //! The grants of this cluster: its owner's permissions for other owners to run workloads here.
 //!
 //! The grants of all `HostingPolicy` objects, in the order of their names, are published twice: at once to the host's
-//! own enforcement ([`Terms`](super::terms::Terms)), and through the ledger to the planner. The first never waits for the
+//! own enforcement ([`Terms`](crate::cluster::terms::Terms)), and through the ledger to the planner. The first never waits for the
 //! second. Nothing is published until the watch has read the first list.
 
 use std::sync::Arc;
@@ -20,9 +20,11 @@ use hanse_crds::{Grant as WrittenGrant, HostingPolicy, PodSecurity as WrittenLev
 use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::terms::{Publication, TermsSender};
 use crate::{
-    cluster::watched::Watched,
+    cluster::{
+        terms::{Publication, TermsSender},
+        watched::Watched,
+    },
     observe::{
         PROPOSE_AGAIN,
         level::{changes, level},

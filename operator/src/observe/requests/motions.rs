@@ -23,8 +23,7 @@ use tokio::time::{sleep, timeout};
 use super::annotations::{Handler, Request, Verdict};
 use crate::{
     cluster::{Cluster, merging, optional, watched::Watched},
-    replicate::shunned::PETITION_EVERY,
-    uplink::Uplink,
+    uplink::{PETITION_EVERY, Uplink},
 };
 
 /// The height in the status is written every five seconds at least.

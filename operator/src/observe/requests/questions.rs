@@ -30,13 +30,13 @@ use crate::{
         watched::{ObjectKey, Watched},
         watching,
     },
+    identity::OwnMember as _,
     observe::{
         convert::Convert as _,
         member::{attributes_of, hosting_policy::grants_of},
         workloads::{definitions::Definitions, sealing::Sealing},
     },
     peer::Peers,
-    replicate::witness::OwnMember as _,
     seal::AgeKey,
     uplink::Uplink,
 };
@@ -442,7 +442,7 @@ async fn write(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observe::fixture::slice;
+    use crate::fixture::slice;
 
     fn asked(question: &Value) -> Result<inquiry::Question, String> {
         let member = "acme-1".parse().unwrap();

@@ -4,7 +4,7 @@ use hanse_core::{
 };
 
 use super::*;
-use crate::observe::fixture::{owned, slice};
+use crate::fixture::{owned, slice};
 
 fn host(epoch: u64, replicas: u32) -> HostStanding {
     HostStanding {

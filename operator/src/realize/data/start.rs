@@ -3,7 +3,7 @@
 use hanse_core::id::{Epoch, WorkloadKey};
 
 use super::Copies;
-use crate::{cluster::CallError, realize::objects::inventory};
+use crate::cluster::CallError;
 
 impl Copies<'_> {
     /// Makes the inventory and this process agree on whether the primary of `epoch` has worked.

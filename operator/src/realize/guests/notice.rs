@@ -14,10 +14,7 @@ use super::{Guests, evict::Scope};
 use crate::{
     cluster::{CallError, agenda::Next},
     realize::{
-        objects::{
-            id::ObjectId,
-            inventory::{self, Inventory},
-        },
+        objects::{id::ObjectId, inventory::Inventory},
         status::report::notice_message,
     },
 };

@@ -25,7 +25,6 @@ use tracing::{info, warn};
 
 use crate::{
     cluster::CallError,
-    realize::stores::Stores,
     realize::{
         objects::{
             Count,
@@ -34,6 +33,7 @@ use crate::{
             stop::{Running, is_stopped},
         },
         source::Sources,
+        stores::Stores,
     },
 };
 

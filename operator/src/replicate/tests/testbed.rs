@@ -33,12 +33,14 @@ use tonic::{
 };
 
 use crate::environment::{Clock, FileDirectory};
-use crate::replicate::{
-    leadership::Leadership,
-    ledger::{Ledger, Settings},
-    membership::{Patience, keep_quorum},
-    network::Dialer,
-    service::KnownVoters,
+use crate::{
+    replicate::{
+        ledger::{Ledger, Settings},
+        membership::{Patience, keep_quorum},
+        network::Dialer,
+        service::KnownVoters,
+    },
+    uplink::Leadership,
 };
 
 pub(super) const FEDERATION: FederationId = FederationId([7; 16]);

@@ -202,7 +202,7 @@ mod tests {
     use kube::api::GroupVersionKind;
 
     use super::*;
-    use crate::observe::fixture::slice;
+    use crate::fixture::slice;
 
     const NAME: &str = "acme-1";
 

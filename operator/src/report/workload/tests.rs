@@ -13,7 +13,7 @@ use hanse_crds::{Condition, ConditionStatus};
 use k8s_openapi::jiff::Timestamp;
 
 use super::*;
-use crate::observe::fixture::{owned, slice};
+use crate::fixture::{owned, slice};
 
 /// A host: its name, its share, whether its lease is held, what it reported.
 type Host = (&'static str, u32, bool, Option<(u32, PlacementPhase)>);

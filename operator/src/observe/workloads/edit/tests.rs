@@ -14,9 +14,9 @@ use hanse_core::{
 use serde_json::json;
 
 use super::*;
-use crate::observe::{
+use crate::{
     fixture::{signed, slice},
-    workloads::{
+    observe::workloads::{
         gitops::{Divergence, Turn},
         memory::Memories,
         spec::{object_of, spec_of},

@@ -22,7 +22,7 @@ pub enum Publication {
 
 impl Publication {
     /// The grants that the ledger has answered.
-    pub(super) fn grants(&self) -> Option<&Arc<Vec<Grant>>> {
+    pub(crate) fn grants(&self) -> Option<&Arc<Vec<Grant>>> {
         match self {
             Self::Pending => None,
             Self::Published(grants) | Self::Rejected(grants, _) => Some(grants),
@@ -53,19 +53,19 @@ pub struct TermsSender {
 }
 
 impl TermsSender {
-    pub(in crate::observe) fn grants(&self) -> &watch::Sender<Option<Arc<Vec<Grant>>>> {
+    pub(crate) fn grants(&self) -> &watch::Sender<Option<Arc<Vec<Grant>>>> {
         &self.grants
     }
 
-    pub(super) fn hosting(&self) -> &watch::Sender<Option<Arc<Hosting>>> {
+    pub(crate) fn hosting(&self) -> &watch::Sender<Option<Arc<Hosting>>> {
         &self.hosting
     }
 
-    pub(in crate::observe) fn attributes(&self) -> &watch::Sender<Option<Arc<Attributes>>> {
+    pub(crate) fn attributes(&self) -> &watch::Sender<Option<Arc<Attributes>>> {
         &self.attributes
     }
 
-    pub(super) fn publication(&self) -> &watch::Sender<Publication> {
+    pub(crate) fn publication(&self) -> &watch::Sender<Publication> {
         &self.publication
     }
 }
