@@ -24,9 +24,10 @@ const RULES: [(&str, &str); 7] = [
 const KEYS_HEADING: &str = "\n## Labels and annotations\n";
 
 /// The folders of the product's sources.
-const SOURCES: [&str; 6] = [
+const SOURCES: &[&str] = &[
     "crds/src",
     "operator/src",
+    "operator/member/src",
     "operator/core/src",
     "operator/cli/src",
     "operator/mover/src",

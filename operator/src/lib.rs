@@ -21,31 +21,24 @@
 //! - [`gateway`]: the process that forwards connections to Services in other members.
 //! - [`enter`], [`run`]: how a cluster becomes a member, and how the modules are connected.
 
-pub mod authors;
 pub mod backup;
-pub mod cluster;
 pub mod enter;
-pub mod environment;
 pub mod fence;
-#[cfg(test)]
-mod fixture;
 pub mod gateway;
-pub mod identity;
-pub mod invitation;
 mod names;
 pub mod observe;
 pub mod ops;
-pub mod peer;
 pub mod realize;
 mod released;
 pub mod replicate;
 pub mod report;
 pub mod run;
-pub mod seal;
 mod services;
-pub mod settings;
-pub mod uplink;
 pub mod voter;
+
+pub use hanse_operator_member::{
+    authors, cluster, environment, identity, invitation, peer, seal, settings, uplink,
+};
 
 // The paths of earlier releases.
 #[doc(hidden)]

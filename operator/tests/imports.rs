@@ -15,8 +15,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const CRATES: [&str; 8] = [
+const CRATES: &[&str] = &[
     "src",
+    "member/src",
     "core/src",
     "cli/src",
     "mover/src",
@@ -27,12 +28,16 @@ const CRATES: [&str; 8] = [
 ];
 
 /// The crate, the parent module, and its submodules in import order.
-const LAYERS: [(&str, &[&str], &str); 4] = [
+const LAYERS: &[(&str, &[&str], &str)] = &[
+    (
+        "member/src",
+        &[],
+        "peer environment identity invitation settings cluster uplink authors seal",
+    ),
     (
         "src",
         &[],
-        "peer environment identity invitation settings cluster uplink authors seal replicate voter observe realize report names \
-         services ops fence gateway backup enter run",
+        "replicate voter observe realize report names services ops fence gateway backup enter run",
     ),
     (
         "src",
@@ -305,7 +310,7 @@ fn no_crate_has_an_import_circle() {
 #[test]
 fn each_layer_imports_only_from_earlier_layers() {
     let mut wrong = Vec::new();
-    for (folder, parent, order) in LAYERS {
+    for &(folder, parent, order) in LAYERS {
         let place = |name: &str| order.split_whitespace().position(|it| it == name);
         let parent: Name = parent.iter().map(|it| (*it).to_owned()).collect();
         for (from, targets) in &Crate::read(folder).imports()[&parent] {

@@ -131,9 +131,9 @@ fn the_schema_knows_every_value_and_refuses_others() {
 #[test]
 fn every_setting_it_makes_is_one_of_the_operator() {
     let made = read("templates/_env.tpl").unwrap();
-    let known = read("../../operator/src/settings.rs").unwrap()
-        + &read("../../operator/src/settings/dns.rs").unwrap()
-        + &read("../../operator/src/settings/gateway.rs").unwrap();
+    let known = read("../../operator/member/src/settings.rs").unwrap()
+        + &read("../../operator/member/src/settings/dns.rs").unwrap()
+        + &read("../../operator/member/src/settings/gateway.rs").unwrap();
     let unknown: Vec<&str> = settings(&made)
         .difference(&settings(&known))
         .copied()

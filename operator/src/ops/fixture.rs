@@ -7,9 +7,8 @@ use hanse_core::{
     slice::{HostStanding, HostState, Slice},
     workload::{Manifest, WorkloadSpec},
 };
+use hanse_operator_member::fixture::{owned, slice};
 use serde_json::{Value, json};
-
-use crate::fixture::{owned, slice};
 
 /// Revision 2 of `acme/shop/web` on the hosts `a` and `b`, of which `lost` has no lease. `changes` replaces fields of a rollout that has
 /// just begun.

@@ -386,7 +386,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::fixture::{owned, slice};
+    use hanse_operator_member::fixture::{owned, slice};
 
     fn held(epoch: u64) -> Lease {
         Lease::Held {

@@ -21,6 +21,9 @@ use crate::settings::LogFormat;
 /// The Kubernetes client logs every failed request, whose caller knows its meaning.
 const DEFAULT_FILTER: &str = "info,openraft=error,rustic_core=warn,jiff=error,kube_client::client=error,kube_client::client::builder=off,kube_client::client::tls=warn";
 
+/// The operator's other crates. A filter may name their modules as modules of `hanse_operator`, as their Rust paths do.
+const CRATES: &[&str] = &["member"];
+
 /// Why logging could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum InitTelemetryError {
@@ -61,9 +64,11 @@ where
     } else {
         filter
     };
-    let parsed = EnvFilter::try_new(filter).map_err(|source| InitTelemetryError::ReadFilter {
-        filter: filter.to_owned(),
-        source,
+    let parsed = EnvFilter::try_new(with_real_targets(filter)).map_err(|source| {
+        InitTelemetryError::ReadFilter {
+            filter: filter.to_owned(),
+            source,
+        }
     })?;
     let lines = tracing_subscriber::fmt::layer().with_writer(writer);
     let lines: Box<dyn Layer<Registry> + Send + Sync> = match format {
@@ -71,6 +76,20 @@ where
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
     Ok(Registry::default().with(lines.with_filter(parsed)))
+}
+
+/// Repeats each directive about a module of `hanse_operator` for the other crates. No two crates share the name of a module that logs.
+fn with_real_targets(filter: &str) -> String {
+    let mut directives = vec![filter.to_owned()];
+    for directive in filter.split(',') {
+        let Some(path) = directive.trim().strip_prefix("hanse_operator::") else {
+            continue;
+        };
+        for name in CRATES {
+            directives.push(format!("hanse_operator_{name}::{path}"));
+        }
+    }
+    directives.join(",")
 }
 
 #[cfg(test)]
@@ -121,6 +140,23 @@ mod tests {
             .filter_map(|line| line.rsplit(": ").next())
             .collect();
         assert_eq!(messages, ["joined", "stopped"]);
+    }
+
+    #[test]
+    fn a_filter_finds_a_module_of_another_crate_by_its_released_path() {
+        let filter =
+            "hanse_operator=warn,hanse_operator::uplink=debug,hanse_operator::uplink::task=off";
+        let lines = log(LogFormat::Text, filter, || {
+            tracing::warn!(target: "hanse_operator_member::peer", "of any module");
+            tracing::debug!(target: "hanse_operator_member::peer", "of another module");
+            tracing::debug!(target: "hanse_operator_member::uplink::feed", "of that module");
+            tracing::warn!(target: "hanse_operator_member::uplink::task", "of a silenced module");
+        });
+        let messages: Vec<_> = lines
+            .lines()
+            .filter_map(|line| line.rsplit(": ").next())
+            .collect();
+        assert_eq!(messages, ["of any module", "of that module"]);
     }
 
     #[test]

@@ -80,7 +80,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::fixture::slice;
+    use hanse_operator_member::fixture::slice;
 
     #[test]
     fn a_checkpoint_is_what_kubernetes_gives_back() {

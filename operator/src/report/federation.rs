@@ -258,7 +258,7 @@ mod tests {
     use k8s_openapi::jiff::Timestamp;
 
     use super::*;
-    use crate::fixture::slice;
+    use hanse_operator_member::fixture::slice;
 
     fn status_of(slice: Option<&Slice>, attached: bool, quorate: bool) -> FederationStatus {
         let question = Question {

@@ -116,7 +116,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::fixture::slice;
+    use hanse_operator_member::fixture::slice;
 
     fn grant(name: &str, owner: &str, kind: &str) -> NamedGrant {
         let kind = GroupKind {

@@ -130,7 +130,7 @@ mod tests {
     use k8s_openapi::jiff::Timestamp;
 
     use super::*;
-    use crate::fixture::slice;
+    use hanse_operator_member::fixture::slice;
 
     fn status_of(spec: &MemberSpec, problem: Option<&Problem>) -> MemberStatus {
         let mut slice = slice("acme", "acme-1", 20);

@@ -236,7 +236,7 @@ mod tests {
     use hanse_core::schedule::Findings;
 
     use super::*;
-    use crate::fixture::{owned, slice};
+    use hanse_operator_member::fixture::{owned, slice};
 
     #[test]
     fn a_finding_concerns_all_workloads_that_share_it() {

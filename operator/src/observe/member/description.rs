@@ -299,7 +299,7 @@ mod tests {
     use hanse_core::selector::Effect;
 
     use super::*;
-    use crate::fixture::slice;
+    use hanse_operator_member::fixture::slice;
 
     fn attributes(region: &str) -> Attributes {
         Attributes {

@@ -223,7 +223,7 @@ mod tests {
     use k8s_openapi::ByteString;
 
     use super::*;
-    use crate::fixture::slice;
+    use hanse_operator_member::fixture::slice;
 
     fn asked(data: &[(&str, &str)]) -> Result<Request, String> {
         let data = data

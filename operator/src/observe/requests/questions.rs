@@ -442,7 +442,7 @@ async fn write(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::slice;
+    use hanse_operator_member::fixture::slice;
 
     fn asked(question: &Value) -> Result<inquiry::Question, String> {
         let member = "acme-1".parse().unwrap();

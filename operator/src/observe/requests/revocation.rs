@@ -99,7 +99,7 @@ mod tests {
     use hanse_crds::MemberSpec;
 
     use super::*;
-    use crate::fixture::slice;
+    use hanse_operator_member::fixture::slice;
 
     fn row(name: &str, mirrored: bool) -> Member {
         let mut object = Member::new(name, MemberSpec::default());

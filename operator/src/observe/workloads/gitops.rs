@@ -237,7 +237,7 @@ fn first_seen<T: PartialEq>(slot: &mut Option<(T, Instant)>, value: T, now: Inst
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::owned;
+    use hanse_operator_member::fixture::owned;
 
     const MINUTE: Duration = Duration::from_mins(1);
 

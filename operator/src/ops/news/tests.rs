@@ -2,9 +2,9 @@ use hanse_core::{
     id::{Epoch, Generation},
     slice::{HostState, PlacementReport},
 };
+use hanse_operator_member::fixture::{owned, slice};
 
 use super::*;
-use crate::fixture::{owned, slice};
 
 fn host(epoch: u64, replicas: u32) -> HostStanding {
     HostStanding {

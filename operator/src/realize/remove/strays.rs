@@ -58,7 +58,7 @@ fn strays<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::slice;
+    use hanse_operator_member::fixture::slice;
 
     #[test]
     fn what_runs_here_without_a_row_is_a_stray() {

@@ -202,7 +202,7 @@ mod tests {
     use kube::api::GroupVersionKind;
 
     use super::*;
-    use crate::fixture::slice;
+    use hanse_operator_member::fixture::slice;
 
     const NAME: &str = "acme-1";
 

@@ -10,10 +10,10 @@ use hanse_core::{
     workload::WorkloadSpec,
 };
 use hanse_crds::{Condition, ConditionStatus};
+use hanse_operator_member::fixture::{owned, slice};
 use k8s_openapi::jiff::Timestamp;
 
 use super::*;
-use crate::fixture::{owned, slice};
 
 /// A host: its name, its share, whether its lease is held, what it reported.
 type Host = (&'static str, u32, bool, Option<(u32, PlacementPhase)>);

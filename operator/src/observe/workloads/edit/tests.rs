@@ -11,16 +11,14 @@ use hanse_core::{
     state::AHEAD,
     workload::{Adopt, Mode, OnImmutable, PlacementRules, Scales, VolumePolicy, Volumes},
 };
+use hanse_operator_member::fixture::{signed, slice};
 use serde_json::json;
 
 use super::*;
-use crate::{
-    fixture::{signed, slice},
-    observe::workloads::{
-        gitops::{Divergence, Turn},
-        memory::Memories,
-        spec::{object_of, spec_of},
-    },
+use crate::observe::workloads::{
+    gitops::{Divergence, Turn},
+    memory::Memories,
+    spec::{object_of, spec_of},
 };
 
 fn spec(replicas: u32) -> WorkloadSpec {

@@ -1,0 +1,70 @@
+//! What every member runs: one stream to a voter, over which it receives its slice and sends its commands.
+//!
+//! ```text
+//!  propose() ──queue──┐                                   ┌──► slice()     watch of the newest slice
+//!  report()  ──watch──┤  one task: attach, then until the │
+//!  heartbeat timer ───┴► stream ends: send and receive ───┴──► standing()  attached? lease until when?
+//! ```
+//!
+//! - [`handle`]: the handle that the rest of the operator uses ([`Uplink`]).
+//! - [`task`]: the one task that keeps a stream open.
+//! - [`route`]: which voter is asked next.
+//! - [`attach`]: how a stream is opened, and why one ends. [`refusals`]: why none could be opened for a while.
+//! - [`commands`]: the member's commands: numbered, signed, one in flight.
+//! - [`requests`]: the member's requests to the leader. [`calls`]: the leader's calls to the member. Neither changes anything.
+//! - [`feed`]: the newest slice, assembled from the updates that streams send.
+//! - [`proofs`]: what most voters signed, and whether this member is told the same.
+//! - [`certify`]: facts that most voters confirm. [`leader`]: whether a lease comes from the elected leader. [`seats`]: the voters'
+//!   addresses, whatever the leader says. [`certificates`]: the open requests about many rows.
+//! - [`standing`]: publishes whether it is attached, and when its lease ends.
+//! - [`failsafe`]: exchanges promises while no leader answers. [`permits`]: how long workloads may run on them.
+//! - [`remember`]: stores that and the end of the lease for the next process.
+//! - [`metrics`]: the metrics of this module.
+//!
+//! Guarantees: commands get the issuer's numbers in the order of `propose`, and one is in flight at a time. A command
+//! whose outcome is unknown is sent again, byte for byte, on the next stream; the ledger answers a repetition with the
+//! first outcome. The lease counts from *sending* a heartbeat that was acknowledged, so it never ends later than the
+//! leader's grant. A slice older than the newest one seen is discarded: it comes from a deposed leader.
+//! A silent stream stays open until the next stream is open, and is used again if it answers first.
+
+mod attach;
+mod calls;
+mod certificates;
+mod certify;
+mod commands;
+mod failsafe;
+mod feed;
+mod handle;
+mod leader;
+mod leadership;
+mod metrics;
+mod permits;
+mod proofs;
+mod refusals;
+mod remember;
+mod requests;
+mod route;
+mod seats;
+mod standing;
+mod task;
+
+pub use attach::{LocalVoter, UplinkSettings};
+pub use calls::AskedTrial;
+#[doc(hidden)]
+pub use certificates::{Certificates, Confirmations};
+pub use certify::Uncertified;
+#[doc(hidden)]
+pub use failsafe::keep_promising;
+pub use feed::voters_of;
+#[doc(hidden)]
+pub use handle::{INSPECTIONS_AT_ONCE, LOOKUPS_AT_ONCE};
+pub use handle::{OwnCapacity, Uplink, UplinkGone, UplinkStanding};
+pub use leadership::Leadership;
+pub use metrics::{CommandOutcome, UplinkMetrics};
+pub use proofs::Assurance;
+pub use remember::{kept_checkpoint, remember};
+pub use requests::AskError;
+pub use seats::PETITION_EVERY;
+#[doc(hidden)]
+pub use seats::keep_seats_certified;
+pub use task::start;
