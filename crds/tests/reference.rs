@@ -28,6 +28,7 @@ const SOURCES: &[&str] = &[
     "crds/src",
     "operator/src",
     "operator/member/src",
+    "operator/voter/src",
     "operator/core/src",
     "operator/cli/src",
     "operator/mover/src",

@@ -21,7 +21,6 @@
 //! - [`gateway`]: the process that forwards connections to Services in other members.
 //! - [`enter`], [`run`]: how a cluster becomes a member, and how the modules are connected.
 
-pub mod backup;
 pub mod enter;
 pub mod fence;
 pub mod gateway;
@@ -30,15 +29,14 @@ pub mod observe;
 pub mod ops;
 pub mod realize;
 mod released;
-pub mod replicate;
 pub mod report;
 pub mod run;
 mod services;
-pub mod voter;
 
 pub use hanse_operator_member::{
     authors, cluster, environment, identity, invitation, peer, seal, settings, uplink,
 };
+pub use hanse_operator_voter::{backup, replicate, voter};
 
 // The paths of earlier releases.
 #[doc(hidden)]

@@ -18,10 +18,6 @@ pub mod metrics {
     };
 }
 
-pub mod seat {
-    pub use crate::voter::SeatKeeper;
-}
-
 pub mod telemetry {
     pub use crate::{
         ops::telemetry::{InitTelemetryError, init},

@@ -18,6 +18,7 @@ use std::{
 const CRATES: &[&str] = &[
     "src",
     "member/src",
+    "voter/src",
     "core/src",
     "cli/src",
     "mover/src",
@@ -37,7 +38,7 @@ const LAYERS: &[(&str, &[&str], &str)] = &[
     (
         "src",
         &[],
-        "replicate voter observe realize report names services ops fence gateway backup enter run",
+        "observe realize report names services ops fence gateway enter run",
     ),
     (
         "src",

@@ -1,0 +1,10 @@
+//! The role of a voter. Only this crate knows the consensus engine.
+//!
+//! - [`replicate`]: the ledger.
+//! - [`voter`]: the seat and the sessions of members; on the leader, leases and planning.
+//! - [`backup`]: saves the ledger to a file, and restores it.
+
+pub mod backup;
+mod released;
+pub mod replicate;
+pub mod voter;

@@ -1,0 +1,108 @@
+//! Simulates the loss of every failure domain on a copy of the state, again whenever something has changed.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use hanse_core::{
+    capacity::Capacities,
+    id::NodeId,
+    schedule::{Forecast, Observations, SoftState},
+};
+use hanse_operator_member::environment::blocking;
+use tokio::time::{Instant, sleep};
+
+use super::leader_state::LeaderState;
+
+/// Between two forecasts, at least.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The rest after each loss, by the time that it took: a forecast takes at most a twentieth of one core.
+const REST: u32 = 19;
+
+/// The rest before a forecast for which members only report other room than before, as they do all the time, by the time that the last one
+/// took: these take a two-hundredth of one core.
+const REST_FOR_ROOM: u32 = 199;
+
+/// What a forecast rests on.
+#[derive(PartialEq)]
+struct Heard {
+    decided: Decided,
+    capacities: Capacities,
+}
+
+/// All but the room.
+#[derive(PartialEq)]
+struct Decided {
+    index: u64,
+    observations: Arc<Observations>,
+    silent_voters: BTreeSet<NodeId>,
+}
+
+/// Forecasts until it is aborted.
+pub(super) async fn forecast(leader: Arc<LeaderState>) {
+    let (mut last, mut took): (Option<Heard>, _) = (None, Duration::ZERO);
+    let mut applied = leader.ledger.applied();
+    loop {
+        sleep(PAUSE).await;
+        applied.mark_unchanged();
+        let Some(mut heard) = Heard::by(&leader).filter(|heard| last.as_ref() != Some(heard))
+        else {
+            continue;
+        };
+        if last.is_some_and(|last| last.decided == heard.decided) {
+            tokio::select! {
+                () = sleep(took * REST_FOR_ROOM) => {}
+                // What is decided does not wait.
+                _ = applied.changed() => {}
+            }
+            heard = Heard::by(&leader).unwrap_or(heard);
+        }
+        took = forecast_once(&leader, &heard).await;
+        last = Some(heard);
+    }
+}
+
+/// Returns for how long it worked.
+async fn forecast_once(leader: &LeaderState, heard: &Heard) -> Duration {
+    let state = leader.ledger.state();
+    let Decided {
+        observations,
+        silent_voters,
+        ..
+    } = &heard.decided;
+    let soft = SoftState {
+        silent_voters,
+        ..SoftState::of_all_heard(observations, &heard.capacities)
+    };
+    let (mut started, mut worked) = (Instant::now(), Duration::ZERO);
+    let mut forecast = blocking(|| Forecast::new(&state, soft));
+    loop {
+        let took = started.elapsed();
+        worked += took;
+        sleep(took * REST).await;
+        started = Instant::now();
+        if !blocking(|| forecast.simulate_next(soft)) {
+            break;
+        }
+    }
+    leader.change_standing(|standing| {
+        standing.drilled = state.index;
+        standing.shortages = forecast.shortages().clone();
+    });
+    worked
+}
+
+impl Heard {
+    /// `None` as long as members have not said what room they have, or nothing is planned.
+    fn by(leader: &LeaderState) -> Option<Self> {
+        let standing = leader.standing();
+        let all = leader.lessor(|lessor| lessor.unheard().is_empty());
+        (all && !standing.diagnoses.is_empty()).then(|| Self {
+            decided: Decided {
+                index: leader.ledger.read(|state| state.index),
+                observations: leader.observations(),
+                silent_voters: standing.silent_voters.clone(),
+            },
+            capacities: leader.capacities(),
+        })
+    }
+}

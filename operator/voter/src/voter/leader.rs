@@ -1,0 +1,141 @@
+//! The leader's loop: decides which leases are held and what runs where. Each decision is a command, proposed after the
+//! one before it is answered.
+//!
+//! ```text
+//!  state changed │ lease due │ member silent │ lost member's heartbeat
+//!      └─► expire ─► renew ─► fence ─► suspect ─► schedule (once members were heard) ─► Assign ─► (again)
+//! ```
+//!
+//! Every step reads the current state, computes a decision from it with a pure function of hanse-core, and proposes the
+//! decision fenced to this term: a decision of a deposed leader cannot commit later. Planning happens here and never in
+//! `apply`, so that two versions in a rolling upgrade cannot compute different states from one log.
+
+use std::{sync::Arc, time::Duration};
+
+use hanse_core::{
+    id::NodeId,
+    lease::{Lessor, Predecessor},
+    suspicion::Suspects,
+};
+use hanse_operator_member::cluster::restarting;
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
+use tracing::{info, warn};
+
+use super::{
+    forecasts,
+    leader_state::LeaderState,
+    slices,
+    term::{Leader, Term},
+};
+
+/// Runs the loop whenever this node is the leader, until `stop`.
+pub(super) async fn run(leader: Leader, stop: CancellationToken) {
+    // It holds the whole state, and ends with this seat: another may follow in the same process.
+    let _awake = spawn(&leader, keep_awake);
+    let mut leadership = leader.ledger().leadership();
+    loop {
+        let mut predecessor = None;
+        let elected = leadership.wait_for(|now| {
+            if !now.is_self {
+                predecessor = now.leader.or(predecessor);
+            }
+            now.is_self
+        });
+        let term = tokio::select! {
+            () = stop.cancelled() => return,
+            now = elected => match now {
+                Ok(now) => now.term,
+                Err(_) => return,
+            },
+        };
+        info!(term, "leading");
+        leader.state.begin_term(term);
+        let tasks = [
+            spawn(&leader, move |state| slices::publish(state, term)),
+            spawn(&leader, forecasts::forecast),
+        ];
+        let end = tokio::select! {
+            () = stop.cancelled() => return,
+            _ = leadership.wait_for(|now| !now.is_self || now.term != term) => "the term ended".to_owned(),
+            () = lead(&leader, term, predecessor) => "the ledger is closed".to_owned(),
+        };
+        info!(term, reason = end, "no longer leading");
+        leader.state.lessor(Lessor::follow);
+        leader.metrics.show(&Suspects::default());
+        // Once they have ended, nothing of this term is published any more.
+        for task in tasks {
+            task.abort();
+            let _ = task.await;
+        }
+        leader.state.end_term();
+    }
+}
+
+/// Runs a task until its handle is dropped, also after a panic.
+fn spawn<F>(
+    leader: &Leader,
+    task: impl Fn(Arc<LeaderState>) -> F + Send + 'static,
+) -> AbortOnDropHandle<()>
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let state = leader.state.clone();
+    AbortOnDropHandle::new(tokio::spawn(restarting(move || task(state.clone()))))
+}
+
+/// Tells the lessor that this process runs. A task of its own, because a decision may take long without that heartbeats go unheard.
+async fn keep_awake(state: Arc<LeaderState>) {
+    loop {
+        let look_every = state.ledger.read(|state| state.timings.look_every());
+        sleep(look_every).await;
+        let now = state.now();
+        state.lessor(|lessor| lessor.awake(now));
+    }
+}
+
+/// Waits until all entries of earlier terms are applied, and what was proposed in this one and committed.
+async fn confirmed(leader: &Leader) {
+    while let Err(error) = leader.ledger().confirm_leadership().await {
+        warn!(%error, "waiting to be confirmed as the leader");
+        sleep(leader.look_every()).await;
+    }
+}
+
+/// Leads for one term, after `predecessor` if that is known. Returns when the ledger is closed.
+async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>) {
+    confirmed(leader).await;
+    let mut term = Term::new(leader, term);
+    let (now, heard) = (leader.state.now(), leader.ledger().leader_heard());
+    leader.state.lessor(|lessor| {
+        leader.ledger().read(|state| {
+            let predecessor = predecessor.and_then(|node| state.member_at(node));
+            let predecessor = predecessor.map(|(name, _)| Predecessor {
+                name,
+                has_standby: leader.knew_standby(name),
+                heard: heard.and_then(|at| now.checked_sub(at.elapsed())),
+            });
+            lessor.lead(now, state, predecessor);
+        });
+    });
+    let mut applied = leader.ledger().applied();
+    loop {
+        applied.mark_unchanged();
+        // The term goes on, with its deadlines and with the streams of the members, who report nothing twice.
+        if let Err(error) = term.decide().await {
+            warn!(%error, "a decision was not acknowledged; retrying once a quorum responds");
+            confirmed(leader).await;
+
+            continue;
+        }
+        let now = leader.state.now();
+        let next = leader.state.lessor(|lessor| lessor.next_look(now));
+        let wait = next.map_or(Duration::MAX, |at| at.saturating_sub(now));
+        let look = Instant::now() + wait.min(leader.look_every());
+        tokio::select! {
+            changed = applied.changed() => if changed.is_err() { return },
+            () = leader.state.look.notified() => {}
+            () = sleep_until(look) => {}
+        }
+    }
+}
