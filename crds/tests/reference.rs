@@ -29,6 +29,7 @@ const SOURCES: &[&str] = &[
     "operator/src",
     "operator/member/src",
     "operator/voter/src",
+    "operator/home/src",
     "operator/core/src",
     "operator/cli/src",
     "operator/mover/src",

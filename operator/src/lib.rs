@@ -25,14 +25,13 @@ pub mod enter;
 pub mod fence;
 pub mod gateway;
 mod names;
-pub mod observe;
 pub mod ops;
 pub mod realize;
 mod released;
-pub mod report;
 pub mod run;
 mod services;
 
+pub use hanse_operator_home::{observe, report};
 pub use hanse_operator_member::{
     authors, cluster, environment, identity, invitation, peer, seal, settings, uplink,
 };

@@ -19,6 +19,7 @@ const CRATES: &[&str] = &[
     "src",
     "member/src",
     "voter/src",
+    "home/src",
     "core/src",
     "cli/src",
     "mover/src",
@@ -38,7 +39,7 @@ const LAYERS: &[(&str, &[&str], &str)] = &[
     (
         "src",
         &[],
-        "observe realize report names services ops fence gateway enter run",
+        "realize names services ops fence gateway enter run",
     ),
     (
         "src",
@@ -58,7 +59,7 @@ const LAYERS: &[(&str, &[&str], &str)] = &[
 ];
 
 /// The layers of the operator in which the methods of a type stand in its module or below it.
-const METHODS_WITH_THEIR_TYPE: [&str; 2] = ["realize", "observe"];
+const METHODS_WITH_THEIR_TYPE: [(&str, &str); 2] = [("src", "realize"), ("home/src", "observe")];
 
 /// A path from the root of a crate.
 type Name = Vec<String>;
@@ -354,8 +355,8 @@ fn only_main_imports_the_arguments_of_the_plugin() {
 
 #[test]
 fn methods_stand_in_the_module_of_their_type_or_below_it() {
-    let operator = Crate::read("src");
-    let strays = METHODS_WITH_THEIR_TYPE.map(|layer| operator.stray_impls(layer));
+    let strays =
+        METHODS_WITH_THEIR_TYPE.map(|(folder, layer)| Crate::read(folder).stray_impls(layer));
     assert_eq!(strays.concat(), Vec::<String>::new());
 }
 

@@ -51,10 +51,10 @@ fn every_reason_of_an_event_is_explained() {
     for module in [
         "src/ops/news/rollout.rs",
         "src/ops/notify.rs",
-        "src/observe/workloads/round/copy.rs",
-        "src/observe/workloads/round/leftovers.rs",
-        "src/observe/workloads/renew.rs",
-        "src/observe/workloads/capture.rs",
+        "home/src/observe/workloads/round/copy.rs",
+        "home/src/observe/workloads/round/leftovers.rs",
+        "home/src/observe/workloads/renew.rs",
+        "home/src/observe/workloads/capture.rs",
     ] {
         let text = read(module);
         let is_other = |line: &&str| {
@@ -71,10 +71,10 @@ fn every_reason_of_an_event_is_explained() {
 
 #[test]
 fn every_reason_of_a_workloads_conditions_is_explained() {
-    let mut used = words(&read("src/report/conditions.rs"), '"');
-    used.extend(words(&read("src/report/workload.rs"), '"'));
-    used.extend(words(&read("src/report/data.rs"), '"'));
-    used.extend(words(&read("src/report/rollout.rs"), '"'));
+    let mut used = words(&read("home/src/report/conditions.rs"), '"');
+    used.extend(words(&read("home/src/report/workload.rs"), '"'));
+    used.extend(words(&read("home/src/report/data.rs"), '"'));
+    used.extend(words(&read("home/src/report/rollout.rs"), '"'));
     used.extend(
         [
             LEFT_BEHIND,
@@ -87,9 +87,9 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
         .map(str::to_owned),
     );
     for module in [
-        "src/observe/workloads/round.rs",
-        "src/observe/workloads.rs",
-        "src/observe/workloads/proven.rs",
+        "home/src/observe/workloads/round.rs",
+        "home/src/observe/workloads.rs",
+        "home/src/observe/workloads/proven.rs",
     ] {
         let text = read(module);
         let lines = text.lines();

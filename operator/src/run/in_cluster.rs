@@ -146,9 +146,7 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
     tokio::join!(
         Box::pin(local.keep(&cluster, stop)),
         stop.run_until_cancelled(Box::pin(keys.rotate(uplink, &local.federations))),
-        Box::pin(observe::run(
-            &cluster, uplink, &local, &sender, &problems, given, stop
-        )),
+        observe::run(&cluster, uplink, &local, &sender, &problems, given, stop),
         stop.run_until_cancelled(Box::pin(observe::member::apply_chart_policy(
             &cluster.client,
             settings.hosting_policy.as_ref()
@@ -157,7 +155,7 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
         Box::pin(realize::run(
             &cluster, uplink, &terms, membership, metrics, stop
         )),
-        Box::pin(report::run(&cluster, uplink, &reported, stop)),
+        report::run(&cluster, uplink, &reported, stop),
         stop.run_until_cancelled(Box::pin(names::publish_zones(
             uplink,
             &cluster,

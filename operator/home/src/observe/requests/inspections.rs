@@ -1,0 +1,205 @@
+//! Signs each `Inspection` as a request of this member's owner, sends it to its host, and writes the encrypted response into its status.
+//!
+//! The API server's RBAC has authorized the object, so it can name only workloads of its own namespace. An `Inspection` with the
+//! label of a question goes to [`questions`] instead.
+
+use std::time::Duration;
+
+use hanse_core::{
+    health::bounded,
+    id::{MemberName, ParseIdError},
+    inspection::{Denial, Request, SignedRequest},
+    level::Level,
+    slice::Slice,
+};
+use hanse_crds::{
+    Condition, ConditionStatus, Inspection, InspectionStatus, inspection::ANSWERED, names,
+};
+use hanse_operator_member::{
+    cluster::{
+        CallError, Cluster,
+        agenda::{Agenda, Next},
+        merging, optional,
+        watched::{ObjectKey, Watched},
+        watching,
+    },
+    uplink::{INSPECTIONS_AT_ONCE, Uplink},
+};
+use kube::{
+    Api, ResourceExt as _,
+    api::{DeleteParams, Patch, Preconditions},
+};
+use serde_json::json;
+use tokio::sync::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use super::questions;
+
+/// The lifetime of an object that its plugin did not delete.
+const KEPT_FOR: Duration = Duration::from_mins(1);
+
+/// Answers until `stop`.
+pub(in crate::observe) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
+    let objects = Watched::<Inspection>::default();
+    let agenda = Agenda::new();
+    objects.tell(&agenda);
+    // The leader answers one question at a time, and the uplink queues only a few.
+    let asking = Mutex::new(());
+    tokio::join!(
+        objects.keep(Api::all(cluster.client.clone()), watching(), stop),
+        agenda.work(INSPECTIONS_AT_ONCE, stop, async |key| {
+            round(cluster, uplink, &objects, &asking, key)
+                .await
+                .unwrap_or_else(|error| {
+                    tracing::warn!(%error, "cannot answer an Inspection, retrying");
+                    Next::Retry
+                })
+        }),
+    );
+}
+
+async fn round(
+    cluster: &Cluster,
+    uplink: &Uplink,
+    objects: &Watched<Inspection>,
+    asking: &Mutex<()>,
+    key: ObjectKey,
+) -> Result<Next, CallError> {
+    let Some(Ok(object)) = objects.get(&key) else {
+        return Ok(Next::Done);
+    };
+    let (namespace, name) = key;
+    let api: Api<Inspection> = Api::namespaced(cluster.client.clone(), &namespace);
+    if let Some(answered) = object
+        .status
+        .as_ref()
+        .and_then(|status| status.conditions.first())
+    {
+        let age = cluster
+            .clock
+            .now()
+            .0
+            .duration_since(answered.last_transition_time.0)
+            .unsigned_abs();
+        if let Some(left) = KEPT_FOR.checked_sub(age) {
+            return Ok(Next::After(left + Duration::from_secs(1)));
+        }
+        let same = Preconditions {
+            uid: object.uid(),
+            resource_version: None,
+        };
+        optional(api.delete(&name, &DeleteParams::default().preconditions(same))).await?;
+        return Ok(Next::Done);
+    }
+    let (answer, success) = if object.labels().contains_key(names::QUESTION_LABEL) {
+        let _turn = asking.lock().await;
+        (
+            Ok(questions::answer_viewer(cluster, uplink, &object).await),
+            "the operator answered",
+        )
+    } else {
+        (ask(cluster, uplink, &object).await, "the host answered")
+    };
+    let (status, reason, message) = match &answer {
+        Ok(_) => (ConditionStatus::True, ANSWERED, success),
+        Err(Denial::Refused(message)) => (ConditionStatus::False, "Refused", message.as_str()),
+        Err(Denial::HostDown(message)) => (ConditionStatus::False, "HostDown", message.as_str()),
+        Err(Denial::Unavailable(message)) => {
+            (ConditionStatus::False, "Unavailable", message.as_str())
+        }
+    };
+    let status = InspectionStatus {
+        observed_generation: object.metadata.generation,
+        conditions: vec![Condition::new(
+            ANSWERED,
+            status,
+            reason,
+            bounded(message),
+            cluster.clock.now(),
+        )],
+        response: answer.ok(),
+    };
+    let patch = Patch::Merge(json!({"metadata": {"uid": object.uid()}, "status": status}));
+    if let Some(answered) = optional(api.patch_status(&name, &merging(), &patch)).await? {
+        objects.replace(answered);
+    }
+    Ok(Next::After(KEPT_FOR))
+}
+
+/// The host's encrypted response.
+async fn ask(cluster: &Cluster, uplink: &Uplink, object: &Inspection) -> Result<String, Denial> {
+    let mut slices = uplink.slice().clone();
+    let slice = slices
+        .borrow()
+        .clone()
+        .filter(|_| uplink.standing().borrow().attached);
+    let slice = slice.ok_or_else(|| {
+        Denial::Unavailable("this member reaches no leader: see `kubectl hanse status`".into())
+    })?;
+    let request = request_of(cluster, object)?;
+    let host = &request.host;
+    let row = slice
+        .members
+        .get(host)
+        .ok_or_else(|| Denial::Refused("it is no member of this federation".into()))?;
+    if slice.federation.level.min(row.level) < Level::INSPECTIONS {
+        return Err(Denial::Refused(format!(
+            "it and the federation must be at level {}: upgrade their operators",
+            Level::INSPECTIONS
+        )));
+    }
+    let signed = SignedRequest::sign(&slice.federation.id, &request, &uplink.key());
+    let until_down = async {
+        loop {
+            let down = slices
+                .borrow_and_update()
+                .as_ref()
+                .and_then(|slice| outage(slice, host));
+            match down {
+                Some(message) => return Denial::HostDown(message.into()),
+                None if slices.changed().await.is_err() => return std::future::pending().await,
+                None => {}
+            }
+        }
+    };
+    let reply = tokio::select! {
+        biased;
+        denial = until_down => return Err(denial),
+        reply = uplink.inspect(signed.clone()) => reply?,
+    };
+    // A retry succeeds if the host has just rotated its key.
+    signed
+        .accept(reply, &row.key)
+        .ok_or_else(|| Denial::Unavailable("the response lacks the host's signature".into()))
+}
+
+fn request_of(cluster: &Cluster, object: &Inspection) -> Result<Request, Denial> {
+    let spec = &object.spec;
+    let namespace = object.namespace().unwrap_or_default();
+    let invalid = |error: ParseIdError| Denial::Refused(error.to_string());
+    Ok(Request {
+        workload: hanse_core::id::WorkloadKey {
+            owner: cluster.owner.clone(),
+            namespace: namespace.parse().map_err(invalid)?,
+            name: spec.workload.parse().map_err(invalid)?,
+        },
+        host: spec.member.parse().map_err(invalid)?,
+        recipient: spec.recipient.clone(),
+        query: serde_json::from_str(&spec.query)
+            .map_err(|error| Denial::Refused(format!("cannot parse `spec.query`: {error}")))?,
+    })
+}
+
+/// Why a member cannot answer now.
+fn outage(slice: &Slice, host: &MemberName) -> Option<&'static str> {
+    if !slice.members.get(host)?.lease.is_held() {
+        return Some("it is lost: its lease has ended");
+    }
+    let heard = slice.heard.get(host)?;
+    if heard.control_plane_down {
+        return Some("its API server does not respond");
+    }
+    heard
+        .silent
+        .then_some("it is silent: its heartbeats do not arrive")
+}

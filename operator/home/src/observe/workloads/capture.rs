@@ -1,0 +1,387 @@
+//! Writes the live objects of a source into `spec.manifests`, and its Secrets into `spec.references`. From there, they take the way of
+//! any edit.
+//!
+//! A version is captured once it is ready and has lasted for one period, so a broken or half-applied upgrade stays in the source.
+
+mod left_behind;
+mod read;
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use hanse_core::{
+    health,
+    source::{Capture, Uncaptured},
+    workload::{Manifest, Source},
+};
+use hanse_crds::{FederatedWorkload, PlacementMode};
+use hanse_operator_member::cluster::{
+    Cluster, agenda::Agenda, bounded, merging, publish_event, watched::ObjectKey,
+};
+use kube::{
+    Api, Resource as _, ResourceExt as _,
+    api::Patch,
+    runtime::events::{Event, EventType},
+};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep_until};
+
+use self::{
+    left_behind::LeftBehind,
+    read::{Kind, Obstacle, read_selection},
+};
+use super::{Observer, gitops};
+
+const PERIOD: Duration = Duration::from_secs(10);
+
+/// An upgrade that takes longer counts as stopped: twice Helm's default timeout.
+const UPGRADE_WITHIN: Duration = Duration::from_mins(10);
+
+/// Annotation on a workload with `data`: the UIDs of the captured Secrets.
+const SECRETS_ANNOTATION: &str = "hanse.dev/source-secrets";
+
+/// Annotation on a workload: the next capture of a held source may stop a part of the application.
+const CAPTURE_ANNOTATION: &str = "hanse.dev/capture";
+
+/// An object that runs or serves by the manifests `before`, and not by the manifests `after`. In a held source, an administrator sees only
+/// denied pods, and may take the application for dead. An upgrade may rename a `ConfigMap`, which has no `spec`.
+fn stopped_object(before: &[Value], after: &[Value]) -> Option<String> {
+    let is_active = |object: &&Value| object["spec"]["replicas"] != 0 && object["spec"].is_object();
+    let title = |object: &Value| {
+        Some(format!(
+            "{} '{}'",
+            object["kind"].as_str()?,
+            object["metadata"]["name"].as_str()?
+        ))
+    };
+    let active: Vec<_> = after.iter().filter(is_active).filter_map(title).collect();
+    before
+        .iter()
+        .filter(is_active)
+        .filter_map(title)
+        .find(|object| !active.contains(object))
+}
+
+fn recorded_secrets(object: &FederatedWorkload) -> BTreeMap<String, String> {
+    let recorded = object.annotations().get(SECRETS_ANNOTATION);
+    recorded
+        .and_then(|text| serde_json::from_str(text).ok())
+        .unwrap_or_default()
+}
+
+/// The result of the last look at one source.
+struct Look {
+    found: Result<Capture, Obstacle>,
+    at: Instant,
+    upgrading_since: Option<Instant>,
+    left_behind: LeftBehind,
+}
+
+impl Look {
+    /// `is_written` says whether the workload has the version that was found.
+    fn uncaptured(&self, is_written: bool) -> Option<Uncaptured> {
+        let objects = &self.left_behind.objects;
+        match &self.found {
+            Err(Obstacle {
+                kind: Kind::Empty | Kind::Stopped,
+                cause,
+            }) => Some(Uncaptured::Stopped(health::bounded(cause))),
+            Err(Obstacle {
+                kind: Kind::Upgrading,
+                cause,
+            }) => Some(Uncaptured::Upgrading(health::bounded(cause))),
+            Ok(_) if !is_written => Some(Uncaptured::Upgrading(format!(
+                "a new version is captured once it has lasted {} s",
+                PERIOD.as_secs()
+            ))),
+            Ok(_)
+            | Err(Obstacle {
+                kind: Kind::Unready,
+                ..
+            }) => (!objects.is_empty())
+                .then(|| Uncaptured::LeftBehind(health::bounded(&objects.join(", ")))),
+        }
+    }
+}
+
+impl Observer<'_> {
+    /// Runs until it is dropped. `rounds` gets each workload whose Secrets have changed.
+    pub(super) async fn capture_sources(&self, rounds: &Agenda<ObjectKey>) {
+        let changed = Agenda::new();
+        self.objects.tell(&changed);
+        let mut looks: BTreeMap<ObjectKey, Option<Look>> = BTreeMap::new();
+        loop {
+            let due = looks.values().flatten().map(|look| look.at + PERIOD).min();
+            tokio::select! {
+                keys = changed.gather(Duration::ZERO) => {
+                    for key in keys.into_iter().filter(|key| self.sourced_here(key).is_some()) {
+                        looks.entry(key).or_default();
+                    }
+                }
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+            }
+            for (key, last) in std::mem::take(&mut looks) {
+                let look = match (self.sourced_here(&key), last) {
+                    (None, _) => {
+                        self.sealing.shareable.captured.lock().remove(&key);
+                        self.publish_uncaptured(&key, None);
+                        continue;
+                    }
+                    (_, Some(last)) if last.at.elapsed() < PERIOD => last,
+                    (Some((object, source)), last) => {
+                        self.look(&object, &source, last, rounds).await
+                    }
+                };
+                looks.insert(key, Some(look));
+            }
+        }
+    }
+
+    fn sourced_here(&self, key: &ObjectKey) -> Option<(Arc<FederatedWorkload>, Source)> {
+        let object = self.objects.get(key)?.ok()?;
+        let source = object.spec.source.as_ref()?;
+        let source: Source = serde_json::from_value(json!(source)).ok()?;
+        let is_wanted =
+            source.member == self.cluster.member && object.metadata.deletion_timestamp.is_none();
+        is_wanted.then_some((object, source))
+    }
+
+    async fn look(
+        &self,
+        object: &FederatedWorkload,
+        source: &Source,
+        last: Option<Look>,
+        rounds: &Agenda<ObjectKey>,
+    ) -> Look {
+        let key = (object.namespace().unwrap_or_default(), object.name_any());
+        let mut found = self.capture(&key, object, source).await;
+        let (last, upgrading_since, mut left_behind) = last
+            .map(|look| (Some(look.found), look.upgrading_since, look.left_behind))
+            .unwrap_or_default();
+        let mut is_written = found
+            .as_ref()
+            .is_ok_and(|capture| self.is_captured(&key, object, capture));
+        if let Ok(capture) = &found
+            && (object.spec.manifests.is_empty() || last.as_ref() == Some(&found))
+        {
+            let before = self
+                .sealing
+                .shareable
+                .captured
+                .lock()
+                .insert(key.clone(), capture.secrets.clone());
+            let written = self.write_capture(object, capture).await;
+            if before.as_ref() != Some(&capture.secrets) {
+                rounds.mark(key.clone());
+            }
+            (found, is_written) = (written.and(found), true);
+        }
+        let kind = found.as_ref().err().map(|obstacle| obstacle.kind);
+        if matches!(kind, None | Some(Kind::Unready))
+            && let Err(error) = left_behind
+                .refresh(&self.cluster.client, &key.0, source)
+                .await
+        {
+            tracing::warn!(%error, namespace = key.0, workload = key.1, "cannot search for the objects that stay in the source");
+        }
+        let upgrading_since =
+            (kind == Some(Kind::Upgrading)).then(|| upgrading_since.unwrap_or_else(Instant::now));
+        if upgrading_since.is_some_and(|since| since.elapsed() > UPGRADE_WITHIN) {
+            found = found.map_err(|obstacle| Kind::Stopped.because(&obstacle.cause));
+        }
+        if let Err(obstacle) = &found
+            && last.as_ref() != Some(&found)
+        {
+            self.tell_of(object, obstacle).await;
+        }
+        let look = Look {
+            found,
+            at: Instant::now(),
+            upgrading_since,
+            left_behind,
+        };
+        self.publish_uncaptured(&key, look.uncaptured(is_written));
+        look
+    }
+
+    /// Hands the result to this member's report, from which each cluster of the owner learns it.
+    fn publish_uncaptured(&self, key: &ObjectKey, result: Option<Uncaptured>) {
+        let Some(key) = self.workload_key(key) else {
+            return;
+        };
+        self.cluster
+            .uncaptured
+            .send_if_modified(|all| match result {
+                Some(result) => all.insert(key, result.clone()) != Some(result),
+                None => all.remove(&key).is_some(),
+            });
+    }
+
+    /// Whether the workload has this version. A new process knows the captured Secrets only from its second look on.
+    fn is_captured(&self, key: &ObjectKey, object: &FederatedWorkload, capture: &Capture) -> bool {
+        let secrets = self.sealing.shareable.captured.lock();
+        object.spec.manifests == capture.manifests
+            && secrets
+                .get(key)
+                .is_none_or(|secrets| *secrets == capture.secrets)
+    }
+
+    /// The workload's manifests in the ledger, with the values of their Secrets.
+    async fn stored_manifests(&self, key: &ObjectKey) -> Option<Vec<Manifest>> {
+        let (key, slice) = (
+            self.workload_key(key)?,
+            self.uplink.slice().borrow().clone()?,
+        );
+        let mut spec = slice.workload(&key)?.spec.as_ref().clone();
+        let values = self
+            .sealing
+            .circles
+            .open(&key, spec.sealed.as_ref()?)
+            .await
+            .ok()?;
+        spec.put_values(&values).ok()?;
+        Some(spec.manifests)
+    }
+
+    /// Fails for a Secret that was created anew with other values. Helm creates the Secret of a hook anew in each upgrade.
+    async fn check_secrets(
+        &self,
+        key: &ObjectKey,
+        object: &FederatedWorkload,
+        capture: &Capture,
+    ) -> Result<(), Obstacle> {
+        let mut recorded = recorded_secrets(object);
+        while let Some(name) = capture.recreated_secret(&recorded) {
+            let stored = self.stored_manifests(key).await;
+            let stored = stored.ok_or_else(|| {
+                Kind::Upgrading.because("the former values of its Secrets cannot be read now")
+            })?;
+            if !capture.keeps_values(name, &stored) {
+                let (namespace, workload) = key;
+                return Err(Obstacle::new(&format!(
+                    "Secret '{name}' was created anew with other values, and the copied data may need the former values, which the other \
+                     hosts still have: restore them, or accept the new values in the source with \
+                     `kubectl -n {namespace} annotate fwl {workload} {SECRETS_ANNOTATION}-`"
+                )));
+            }
+            recorded.remove(name);
+        }
+        Ok(())
+    }
+
+    async fn capture(
+        &self,
+        key: &ObjectKey,
+        object: &FederatedWorkload,
+        source: &Source,
+    ) -> Result<Capture, Obstacle> {
+        if gitops::is_enabled(object) {
+            return Err(Obstacle::new(
+                "only the source's cluster may apply this workload: remove the annotation `hanse.dev/gitops`",
+            ));
+        }
+        let selection = read_selection(&self.cluster.client, &key.0, source).await?;
+        let slice = self.uplink.slice().borrow().clone();
+        let owned = self.workload_key(key).zip(slice.as_deref());
+        let lineage = owned.and_then(|(key, slice)| slice.workload(&key)?.lineage.as_ref());
+        let is_held = lineage.is_some_and(|lineage| lineage.source != source.member);
+        let is_single = object.spec.placement.mode == PlacementMode::Single;
+        let capture = selection
+            .capture(is_single)
+            .map_err(|cause| Obstacle::new(&cause))?;
+        self.check_secrets(key, object, &capture).await?;
+        if is_held
+            && !object.annotations().contains_key(CAPTURE_ANNOTATION)
+            && let Some(stopped) = stopped_object(&object.spec.manifests, &capture.manifests)
+        {
+            let (namespace, workload) = key;
+            return Err(Obstacle::new(&format!(
+                "{stopped} was deleted or scaled to 0 in the held source, which would stop it in the primary: undo that, or confirm it with \
+                 `kubectl -n {namespace} annotate fwl {workload} {CAPTURE_ANNOTATION}=true`"
+            )));
+        }
+        if let Some(unready) = selection.unready().filter(|_| !is_held) {
+            let kind = if self.is_captured(key, object, &capture) {
+                Kind::Unready
+            } else {
+                Kind::Upgrading
+            };
+            return Err(kind.because(&format!("it is not ready: {unready}")));
+        }
+        Ok(capture)
+    }
+
+    async fn write_capture(
+        &self,
+        object: &FederatedWorkload,
+        capture: &Capture,
+    ) -> Result<(), Obstacle> {
+        let secrets = capture.secrets.iter();
+        let references: Vec<_> = secrets
+            .map(|secret| json!({"kind": secret["kind"], "name": secret["metadata"]["name"]}))
+            .collect();
+        let uids = object
+            .spec
+            .data
+            .as_ref()
+            .map(|_| json!(capture.secret_uids).to_string());
+        if object.spec.manifests == capture.manifests
+            && object.annotations().get(SECRETS_ANNOTATION) == uids.as_ref()
+            && json!(object.spec.references) == json!(references)
+        {
+            return Ok(());
+        }
+        let metadata = json!({"uid": object.uid(), "annotations": {SECRETS_ANNOTATION: uids, CAPTURE_ANNOTATION: null}});
+        let patch = json!({"metadata": metadata, "spec": {"manifests": capture.manifests, "references": references}});
+        let api = Api::<FederatedWorkload>::namespaced(
+            self.cluster.client.clone(),
+            &object.namespace().unwrap_or_default(),
+        );
+        bounded(api.patch(&object.name_any(), &merging(), &Patch::Merge(patch))).await?;
+        Ok(())
+    }
+
+    async fn tell_of(&self, object: &FederatedWorkload, obstacle: &Obstacle) {
+        let (type_, reason) = match obstacle.kind {
+            Kind::Empty => (EventType::Warning, "SourceEmpty"),
+            Kind::Stopped => (EventType::Warning, "SourceNotCaptured"),
+            Kind::Upgrading => (EventType::Normal, "SourceUpgrading"),
+            Kind::Unready => return,
+        };
+        let event = Event {
+            type_,
+            reason: reason.into(),
+            note: Some(format!(
+                "the other members get no new version of the source: {}",
+                obstacle.cause
+            )),
+            action: "Capture".into(),
+            secondary: None,
+        };
+        _ = publish_event(
+            self.cluster,
+            &Cluster::new_recorder(&self.cluster.client, &self.cluster.member),
+            event,
+            object.object_ref(&()),
+        )
+        .await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_held_source_may_change_an_object_and_may_not_stop_it() {
+        let web = |replicas: u32| {
+            [
+                json!({"kind": "Deployment", "metadata": {"name": "web"}, "spec": {"replicas": replicas}}),
+            ]
+        };
+        let stopped = Some("Deployment 'web'".to_owned());
+        assert_eq!(stopped_object(&web(1), &web(0)), stopped);
+        assert_eq!(stopped_object(&web(1), &[]), stopped);
+        assert_eq!(stopped_object(&web(1), &web(2)), None);
+        assert_eq!(stopped_object(&web(0), &[]), None);
+    }
+}

@@ -1,0 +1,56 @@
+//! The namespaces of guests. A `FederatedWorkload` in such a namespace does not speak for this cluster's owner.
+
+use hanse_crds::names;
+use hanse_operator_member::cluster::{
+    agenda::Agenda,
+    local::WatchedWorkloads,
+    watched::{ObjectKey, Watched},
+    watching,
+};
+use k8s_openapi::api::core::v1::Namespace;
+use kube::{Api, Client};
+use tokio_util::sync::CancellationToken;
+
+/// Watched, so that an edit costs no extra call.
+#[derive(Default)]
+pub(super) struct GuestNamespaces(Watched<Namespace>);
+
+impl GuestNamespaces {
+    /// Watches until `stop`.
+    pub(super) async fn keep(&self, client: &Client, stop: &CancellationToken) {
+        let labelled = watching().labels(names::GUEST_LABEL);
+        Box::pin(self.0.keep(Api::all(client.clone()), labelled, stop)).await;
+    }
+
+    /// Waits for the first list.
+    pub(super) async fn completed(&self) {
+        self.0.completed().await;
+    }
+
+    /// Marks the workloads of each namespace that loses the label.
+    pub(super) async fn mark_released(
+        &self,
+        workloads: &WatchedWorkloads,
+        agenda: &Agenda<ObjectKey>,
+    ) {
+        let mut changes = self.0.version();
+        let mut before = self.0.keys();
+        while changes.changed().await.is_ok() {
+            let now = self.0.keys();
+            for (_, released) in before.difference(&now) {
+                agenda.mark_all(
+                    workloads
+                        .keys()
+                        .into_iter()
+                        .filter(|(namespace, _)| namespace == released),
+                );
+            }
+            before = now;
+        }
+    }
+
+    /// Whether this namespace belongs to a guest.
+    pub(super) fn contains(&self, namespace: &str) -> bool {
+        self.0.get(&(String::new(), namespace.to_owned())).is_some()
+    }
+}
