@@ -30,6 +30,7 @@ const SOURCES: &[&str] = &[
     "operator/member/src",
     "operator/voter/src",
     "operator/home/src",
+    "operator/host/src",
     "operator/core/src",
     "operator/cli/src",
     "operator/mover/src",

@@ -26,12 +26,12 @@ pub mod fence;
 pub mod gateway;
 mod names;
 pub mod ops;
-pub mod realize;
 mod released;
 pub mod run;
 mod services;
 
 pub use hanse_operator_home::{observe, report};
+pub use hanse_operator_host::realize;
 pub use hanse_operator_member::{
     authors, cluster, environment, identity, invitation, peer, seal, settings, uplink,
 };

@@ -20,6 +20,7 @@ const CRATES: &[&str] = &[
     "member/src",
     "voter/src",
     "home/src",
+    "host/src",
     "core/src",
     "cli/src",
     "mover/src",
@@ -36,13 +37,9 @@ const LAYERS: &[(&str, &[&str], &str)] = &[
         &[],
         "peer environment identity invitation settings cluster uplink authors seal",
     ),
+    ("src", &[], "names services ops fence gateway enter run"),
     (
-        "src",
-        &[],
-        "realize names services ops fence gateway enter run",
-    ),
-    (
-        "src",
+        "host/src",
         &["realize"],
         "metrics objects acme ledger build state stores inputs status source tenure bundles guests remove data apply gates restarts trial inspect round follow run",
     ),
@@ -59,7 +56,8 @@ const LAYERS: &[(&str, &[&str], &str)] = &[
 ];
 
 /// The layers of the operator in which the methods of a type stand in its module or below it.
-const METHODS_WITH_THEIR_TYPE: [(&str, &str); 2] = [("src", "realize"), ("home/src", "observe")];
+const METHODS_WITH_THEIR_TYPE: [(&str, &str); 2] =
+    [("host/src", "realize"), ("home/src", "observe")];
 
 /// A path from the root of a crate.
 type Name = Vec<String>;

@@ -152,9 +152,7 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
             settings.hosting_policy.as_ref()
         ))),
         observe::report_capacity(&cluster.client, uplink, settings.capacity, stop),
-        Box::pin(realize::run(
-            &cluster, uplink, &terms, membership, metrics, stop
-        )),
+        realize::run(&cluster, uplink, &terms, membership, metrics, stop),
         report::run(&cluster, uplink, &reported, stop),
         stop.run_until_cancelled(Box::pin(names::publish_zones(
             uplink,

@@ -1,0 +1,77 @@
+//! Step 5 of the flow: placements on this member become objects in its cluster.
+//!
+//! ```text
+//!  slice, terms, lease, watches of applied objects ──mark──► agenda ──► one round per workload, at most 16 at once:
+//!
+//!    Dereferenced ─► Verified ─► Built ─► Findings ─► report
+//!      (inputs)       (pure)    (pure)    (apply)    (status)
+//!    removals only by a row of the slice: remove ─► confirm
+//! ```
+//!
+//! The input of each step is a type that only the step before produces, so no step can be skipped. Start reading at [`round`].
+//! Each job has a struct with the stores and the jobs that it calls, and imports only the modules above it in this table.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`metrics`] | the metrics of rounds |
+//! | [`objects`] | reads, writes and watches this cluster's objects, and stores the inventories |
+//! | [`acme`] | stores the DNS-01 challenges of ACME clients |
+//! | [`ledger`] | reads the slice and the lease, and proposes confirmations |
+//! | [`build`] | verifies a placement and builds its objects, without IO |
+//! | [`state`] | holds this process's memory of each workload |
+//! | [`stores`] | lends the stores above to every job below |
+//! | [`inputs`] | gathers the inputs of the verification |
+//! | [`status`] | builds and sends the reports |
+//! | [`source`] | labels and holds the objects that another tool deploys |
+//! | [`tenure`] | stores and confirms the terms on which a `Single` outlasts the lease |
+//! | [`bundles`] | orders the workloads of one chart |
+//! | [`guests`] | admits, limits and evicts the workloads of other owners |
+//! | [`remove`] | removes a workload, and stops workloads when the lease ends |
+//! | [`data`] | polls the copies of `spec.data` |
+//! | [`apply`] | applies the objects in waves |
+//! | [`gates`] | tests a new revision, and sends the verdict |
+//! | [`restarts`] | deletes stuck pods, and pods that the owner names |
+//! | [`trial`], [`inspect`] | answer the leader's dry runs, and an owner's requests for pods and logs |
+//! | [`round`] | takes one placement through the steps |
+//! | [`follow`] | marks workloads for a round |
+//! | [`mod@run`] | connects the jobs |
+//!
+//! Guarantees. Nothing is applied or removed before this process has received its first slice and has read this cluster's
+//! own terms. An epoch lower than the last applied epoch is refused. An object is deleted only if the inventory names it as
+//! applied here for this workload, and only because of a committed removal or because a newer specification no longer
+//! contains it; a Namespace or a CRD only if no object of others goes with it. A placement that is only missing from
+//! the slice stays. Only a guest whose notice has run out ends without the ledger.
+//! A `Single` workload is stopped when this member's lease and its permit have ended, by a timer that needs no other member.
+
+mod acme;
+mod apply;
+mod build;
+mod bundles;
+mod data;
+#[cfg(test)]
+mod fixture;
+mod follow;
+mod gates;
+mod guests;
+mod inputs;
+mod inspect;
+mod ledger;
+mod metrics;
+mod objects;
+mod remove;
+mod restarts;
+mod round;
+mod run;
+mod source;
+mod state;
+mod status;
+mod stores;
+mod tenure;
+mod trial;
+
+#[doc(hidden)]
+pub use acme::acme_routes;
+pub use metrics::RealizeMetrics;
+#[doc(hidden)]
+pub use objects::inventory::stored_permit;
+pub use run::run;

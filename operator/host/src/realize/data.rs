@@ -1,0 +1,42 @@
+//! The work of a host for `spec.data`, beside applying the objects of the driver.
+//!
+//! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary takes no more writes. [`mover`] frees a
+//! node for an application that does not fit beside its mover. [`chores`] runs the two jobs that create objects of their own:
+//! [`snapshots`] for a mover, and [`saves`] for a database that rejoins. [`barrier`] keeps clients from a read-only database.
+
+mod barrier;
+mod chores;
+mod demotion;
+mod mover;
+mod polls;
+mod saves;
+mod snapshots;
+mod start;
+
+use hanse_core::id::WorkloadKey;
+use hanse_operator_member::cluster::agenda::Agenda;
+
+use super::{
+    source::Sources,
+    state::{chore::Chore, copy::Target},
+    stores::Stores,
+    tenure::Tenures,
+};
+
+pub(super) struct Copies<'a> {
+    pub(super) stores: &'a Stores<'a>,
+    /// The workloads whose chore is due.
+    pub(super) chores: Agenda<WorkloadKey>,
+    pub(super) sources: &'a Sources<'a>,
+    pub(super) tenures: &'a Tenures<'a>,
+}
+
+impl Copies<'_> {
+    /// Notes the copy to poll, and starts a new chore.
+    pub(super) fn learn(&self, key: &WorkloadKey, copy: Option<Target>, chore: Option<Chore>) {
+        self.stores.workloads.learn_copy(key, copy);
+        if self.stores.workloads.learn_chore(key, chore) {
+            self.chores.mark(key.clone());
+        }
+    }
+}

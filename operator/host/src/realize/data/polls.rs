@@ -1,0 +1,199 @@
+//! Reads the metrics of the pods that copy data in this member.
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
+
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use hanse_core::{
+    data::Sample,
+    id::{Epoch, WorkloadKey},
+};
+use hanse_operator_member::environment::{PodAccess, http_builder};
+use kube::api::ListParams;
+use reqwest::{RequestBuilder, redirect::Policy};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use super::Copies;
+use crate::realize::state::copy::{POLL_IN_HANDOVER, Polled, Target};
+
+/// A database works on a request that was given up, so a short timeout would pile requests up in a pod that lacks CPU.
+const ANSWER_WITHIN: Duration = Duration::from_mins(1);
+const CONNECT_WITHIN: Duration = Duration::from_secs(3);
+const MAX_METRICS_BYTES: usize = 4 << 20;
+const POLLS_AT_ONCE: usize = 32;
+
+/// One poll.
+struct Poll {
+    key: WorkloadKey,
+    target: Target,
+    /// The pod that answered last, if it need not be looked up again.
+    address: Option<IpAddr>,
+    /// The handover whose last copy is missing.
+    handover: Option<Epoch>,
+    /// Whether the result of a job is missing.
+    lacks_result: bool,
+}
+
+/// The client for requests to the pods that copy data.
+pub(super) fn pod_client() -> Option<reqwest::Client> {
+    let builder = http_builder()
+        .redirect(Policy::none())
+        .no_proxy()
+        .pool_max_idle_per_host(0)
+        .connect_timeout(CONNECT_WITHIN)
+        .timeout(ANSWER_WITHIN);
+    let built = builder.tls_certs_only([]).build();
+    built
+        .inspect_err(|error| warn!(%error, "cannot call the pods that copy data"))
+        .ok()
+}
+
+/// Selects the running pods with these labels.
+pub(super) fn running(selector: &str) -> ListParams {
+    ListParams::default()
+        .labels(selector)
+        .fields("status.phase=Running")
+}
+
+/// The address of a pod that stays. The operator calls no pod in the network of a node.
+pub(super) fn address_of(pod: &Value) -> Option<IpAddr> {
+    if !pod["metadata"]["deletionTimestamp"].is_null() || pod["spec"]["hostNetwork"] == true {
+        return None;
+    }
+    pod["status"]["podIP"].as_str()?.parse().ok()
+}
+
+impl Copies<'_> {
+    /// Polls until it is dropped.
+    pub(crate) async fn poll_copies(&self) {
+        self.stores.workloads.copy_added.notified().await;
+        let Some(http) = pod_client() else { return };
+        // A slow pod delays no poll of another pod.
+        let mut polls = FuturesUnordered::new();
+        loop {
+            let due = self.due_polls(POLLS_AT_ONCE - polls.len());
+            polls.extend(due.into_iter().map(|poll| self.poll(&http, poll)));
+            if polls.is_empty() && self.stores.workloads.count(|state| state.copy.is_some()) == 0 {
+                self.stores.workloads.copy_added.notified().await;
+            }
+            tokio::select! {
+                Some(()) = polls.next() => {}
+                () = sleep(POLL_IN_HANDOVER / 2) => {}
+            }
+        }
+    }
+
+    /// Begins at most `room` polls. A copy also falls behind while its pod does not answer.
+    fn due_polls(&self, room: usize) -> Vec<Poll> {
+        let mut polls = Vec::new();
+        self.stores.workloads.for_each(|key, state| {
+            let Some(watched) = &mut state.copy else {
+                return;
+            };
+            if watched.is_asked && watched.report(Instant::now()) {
+                self.stores.agenda.mark(key.clone());
+            }
+            if polls.len() < room && watched.is_due() {
+                watched.is_asked = true;
+                polls.push(Poll {
+                    key: key.clone(),
+                    target: watched.target.clone(),
+                    address: watched.trusted_address(),
+                    handover: watched.awaited_handover(),
+                    lacks_result: watched.take_new_result(),
+                });
+            }
+        });
+        polls
+    }
+
+    async fn poll(&self, http: &reqwest::Client, poll: Poll) {
+        let polled = Polled {
+            began: Instant::now(),
+            began_ms: self.stores.cluster.clock.now_ms(),
+            answer: self.ask_pod(http, &poll).await,
+        };
+        let needs_round =
+            self.stores
+                .workloads
+                .with_copy(&poll.key, poll.target.epoch, |watched| {
+                    Some(watched.note(polled))
+                });
+        if needs_round == Some(true) {
+            self.stores.agenda.mark(poll.key);
+        }
+    }
+
+    async fn ask_pod(
+        &self,
+        http: &reqwest::Client,
+        poll: &Poll,
+    ) -> Result<(IpAddr, Sample), String> {
+        let probe = poll.target.probe;
+        let (address, is_ready) = match poll.address {
+            Some(address) => (address, false),
+            None => self.find_pod(&poll.target).await?,
+        };
+        let pod = SocketAddr::new(address, probe.port);
+        if let Some((path, epoch)) = probe.copy_now.zip(poll.handover) {
+            let url = format!("http://{pod}{path}?handover={}", epoch.0);
+            self.request(http.post(url)).await;
+        } else if let Some(path) = probe.copy_now.filter(|_| poll.lacks_result) {
+            self.request(http.post(format!("http://{pod}{path}"))).await;
+        }
+        let metrics = self
+            .request(http.get(format!("http://{pod}/metrics")))
+            .await;
+        if metrics.is_none() && is_ready && poll.target.is_serving_mover() {
+            return Ok((address, Sample::default()));
+        }
+        let metrics = metrics.ok_or_else(|| {
+            format!(
+                "its pod serves the operator no metrics at port {}",
+                probe.port
+            )
+        })?;
+        let mut sample = probe.read(&metrics);
+        // A mover knows neither name.
+        let names = format!("{} {}", poll.key.argument(), self.stores.cluster.member);
+        sample.problem = sample
+            .problem
+            .map(|problem| problem.replacen("WORKLOAD MEMBER", &names, 1));
+        Ok((address, sample))
+    }
+
+    /// The body of a successful answer of at most [`MAX_METRICS_BYTES`].
+    pub(super) async fn request(&self, request: RequestBuilder) -> Option<String> {
+        if let PodAccess::Simulated(answer) = &self.stores.cluster.pods {
+            return answer(request.build().ok()?.url().as_str());
+        }
+        let mut answer = request.send().await.ok()?.error_for_status().ok()?;
+        let mut body = Vec::new();
+        while let Some(chunk) = answer.chunk().await.ok()? {
+            body.extend(chunk);
+            if body.len() > MAX_METRICS_BYTES {
+                return None;
+            }
+        }
+        String::from_utf8(body).ok()
+    }
+
+    /// The address of the pod, and whether it is ready.
+    async fn find_pod(&self, target: &Target) -> Result<(IpAddr, bool), String> {
+        let which = running(&target.selector);
+        let pods = self.stores.objects.pods(&target.namespace, &which).await;
+        let pods = pods.map_err(|error| format!("its pods cannot be listed: {error}"))?;
+        pods.iter()
+            .find_map(|pod| {
+                let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+                let is_ready =
+                    conditions.any(|found| found["type"] == "Ready" && found["status"] == "True");
+                Some((address_of(pod)?, is_ready))
+            })
+            .ok_or_else(|| format!("no pod with the labels {} runs", target.selector))
+    }
+}

@@ -1,0 +1,85 @@
+//! Saves the files of a diverged database. The report of the saved copy lets the owner have the database cloned anew.
+
+use std::time::Duration;
+
+use hanse_core::{
+    data::{CopyReport, SavedDatabase},
+    id::WorkloadKey,
+};
+use hanse_operator_member::cluster::{CallError, agenda::Next, bounded};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::{Api, api::ListParams};
+use serde_json::json;
+
+use super::Copies;
+use crate::realize::{
+    objects::id::ObjectId,
+    state::chore::{Chore, Save},
+};
+
+const LOOK_EVERY: Duration = Duration::from_secs(3);
+
+impl Copies<'_> {
+    pub(super) async fn save_database(&self, key: &WorkloadKey, save: &Save) -> Next {
+        let problem = self
+            .run_job(key, save)
+            .await
+            .unwrap_or_else(|error| Some(format!("its files cannot be saved: {error}")));
+        let (report, next) = match problem {
+            None => {
+                let now = self.stores.cluster.clock.now_ms() / 1_000;
+                (CopyReport::of_saved_database(now), Next::Done)
+            }
+            problem => {
+                let report = CopyReport {
+                    problem,
+                    ..CopyReport::default()
+                };
+                (report, Next::After(LOOK_EVERY))
+            }
+        };
+        let has_changed = self.stores.workloads.with_chore(key, |progress| {
+            let is_ordered = progress.chore == Chore::Save(save.clone());
+            is_ordered.then(|| progress.report.replace(report.clone()) != Some(report))
+        });
+        if has_changed == Some(true) {
+            self.stores.agenda.mark(key.clone());
+        }
+        next
+    }
+
+    /// Returns the reason why the files are not saved yet.
+    async fn run_job(&self, key: &WorkloadKey, save: &Save) -> Result<Option<String>, CallError> {
+        let namespace = &save.cluster.namespace;
+        let cluster = self.fetch(&save.cluster).await?;
+        let api = Api::<PersistentVolumeClaim>::namespaced(self.stores.client.clone(), namespace);
+        let which = ListParams::default().labels(&format!("cnpg.io/cluster={}", save.cluster.name));
+        let claims = bounded(api.list(&which)).await?;
+        let claims: Vec<_> = claims.iter().map(|claim| json!(claim)).collect();
+        let Some(database) = SavedDatabase::new(key, &cluster, &claims) else {
+            let remedy = format!(
+                "`kubectl hanse resync {} {}` goes on without a saved copy",
+                key.argument(),
+                self.stores.cluster.member
+            );
+            return Ok(Some(format!("its primary instance has no claim; {remedy}")));
+        };
+        // The claim of an earlier save may have been enlarged, and the pods of a Job cannot change.
+        let (store, job) = (database.store(), database.job(save.epoch, &save.image));
+        if self
+            .fetch(&ObjectId::of_object(namespace, &store))
+            .await?
+            .is_null()
+        {
+            self.put(namespace, &store).await?;
+        }
+        let id = ObjectId::of_object(namespace, &job);
+        let found = self.fetch(&id).await?;
+        if found.is_null() {
+            self.put(namespace, &job).await?;
+        }
+        let has_succeeded = found["status"]["succeeded"].as_u64() > Some(0);
+        let waits = format!("{id} saves its files first; if that lasts, read the log of that Job");
+        Ok((!has_succeeded).then_some(waits))
+    }
+}

@@ -1,0 +1,254 @@
+//! Takes the snapshots that a primary's mover orders, and deletes their objects once the mover has dropped the order.
+
+use std::{collections::BTreeSet, net::SocketAddr, ops::ControlFlow, time::Duration};
+
+use hanse_core::{
+    data::{DATA_LABEL, SNAPSHOT_LABEL, Snapshot},
+    id::WorkloadKey,
+    workload::DataDriver,
+};
+use hanse_mover::{SnapshotAnswer, SnapshotOrder};
+use hanse_operator_member::cluster::{CallError, agenda::Next};
+use kube::{
+    api::{DynamicObject, ListParams},
+    core::ObjectMeta,
+};
+use serde_json::{Value, json};
+use tracing::warn;
+
+use super::{
+    Copies,
+    polls::{address_of, running},
+};
+use crate::realize::{
+    objects::id::ObjectId,
+    state::chore::{Mover, Snapshots},
+};
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// The snapshot controller also reports a conflict between its own writes as an error, until its next attempt.
+const ERROR_LASTS: Duration = Duration::from_secs(10);
+
+/// The characters of a cause that the mover passes on.
+const MAX_CAUSE_CHARS: usize = 300;
+
+/// The state of an order's objects.
+enum Step {
+    Reads(SocketAddr),
+    Failed(String),
+    /// The object that is not ready, and the remedy if that lasts.
+    Awaits(String),
+}
+
+impl Copies<'_> {
+    pub(super) async fn take_snapshots(
+        &self,
+        http: &reqwest::Client,
+        key: &WorkloadKey,
+        chore: &Snapshots,
+    ) -> Next {
+        let known = self
+            .stores
+            .workloads
+            .with_chore(key, |progress| progress.mover.take());
+        let mover = match known {
+            Some(mover) => Some(mover),
+            None => self.find_mover(key, chore).await,
+        };
+        if let Some(mut mover) = mover
+            && self
+                .serve_mover(http, key, chore, &mut mover)
+                .await
+                .is_some()
+        {
+            self.stores
+                .workloads
+                .with_chore(key, |progress| progress.mover.replace(mover));
+        }
+        Next::After(LOOK_EVERY)
+    }
+
+    async fn find_mover(&self, key: &WorkloadKey, chore: &Snapshots) -> Option<Mover> {
+        let which = running(&format!("{DATA_LABEL}={}", key.id()));
+        let pods = self
+            .stores
+            .objects
+            .pods(&chore.namespace, &which)
+            .await
+            .ok()?;
+        pods.iter().find_map(|pod| {
+            let metadata = &pod["metadata"];
+            Some(Mover {
+                address: address_of(pod)?,
+                pod: json!({"metadata": {"name": metadata["name"], "uid": metadata["uid"]}}),
+                orders: None,
+                base: None,
+            })
+        })
+    }
+
+    /// Returns `None` if the mover does not answer.
+    async fn serve_mover(
+        &self,
+        http: &reqwest::Client,
+        key: &WorkloadKey,
+        chore: &Snapshots,
+        mover: &mut Mover,
+    ) -> Option<()> {
+        let port = DataDriver::Volumes.declaration().probe.port;
+        let url = format!("http://{}/snapshots", SocketAddr::new(mover.address, port));
+        let listed = self.request(http.get(&url)).await?;
+        let orders: Vec<SnapshotOrder> = serde_json::from_str(&listed).ok()?;
+        for order in orders.iter().filter(|order| !order.is_answered) {
+            let Some(answer) = self.answer(key, chore, mover, order).await else {
+                continue;
+            };
+            if answer.is_ok() {
+                mover.base = Some(order.id);
+            }
+            let post = http.post(format!("{url}?id={}", order.id));
+            self.request(post.body(format!("{}\n", json!(answer))))
+                .await?;
+        }
+        let ids: BTreeSet<_> = orders.iter().map(|order| order.id).collect();
+        let has_leftovers = mover
+            .orders
+            .as_ref()
+            .is_none_or(|known| !known.is_subset(&ids));
+        mover.orders = Some(ids);
+        if has_leftovers && let Err(error) = self.delete_leftovers(chore, mover).await {
+            warn!(workload = %key, %error, "cannot delete the objects of a snapshot");
+            mover.orders = None;
+        }
+        Some(())
+    }
+
+    /// `None` while the order has to wait.
+    async fn answer(
+        &self,
+        key: &WorkloadKey,
+        chore: &Snapshots,
+        mover: &Mover,
+        order: &SnapshotOrder,
+    ) -> Option<SnapshotAnswer> {
+        if chore.hands_over {
+            return Some(Err(
+                "the primary hands over, and its last copy needs no snapshot".to_owned(),
+            ));
+        }
+        let step = self.advance(key, &chore.namespace, mover, order.id).await;
+        let cause = match step.unwrap_or_else(|error| Step::Failed(with_remedy(&error))) {
+            Step::Reads(address) => return Some(Ok(address)),
+            Step::Failed(cause) if order.age > ERROR_LASTS => cause,
+            Step::Awaits(object) if order.age > chore.max_loss => {
+                format!("`data.maxLoss` has passed, and {object}")
+            }
+            Step::Failed(_) | Step::Awaits(_) => return None,
+        };
+        Some(Err(cause.chars().take(MAX_CAUSE_CHARS).collect()))
+    }
+
+    /// Applies the objects of an order, as far as the earlier objects are ready.
+    async fn advance(
+        &self,
+        key: &WorkloadKey,
+        namespace: &str,
+        mover: &Mover,
+        order: u32,
+    ) -> Result<Step, CallError> {
+        let [deployments, claims, _] = Snapshot::KINDS;
+        let name = format!("hanse-data-{}", key.id());
+        let deployment = self
+            .fetch(&ObjectId::named(namespace, deployments, &name))
+            .await?;
+        let snapshot = Snapshot::new(key, order, &mover.pod, &deployment);
+        let taken = self.put(namespace, &snapshot.volume_snapshot()).await?;
+        if taken["status"]["readyToUse"] != true {
+            return Ok(match taken["status"]["error"]["message"].as_str() {
+                Some(error) => Step::Failed(error.to_owned()),
+                None => Step::Awaits(
+                    "the VolumeSnapshot is not ready; check the snapshot controller".to_owned(),
+                ),
+            });
+        }
+        let original = self
+            .fetch(&ObjectId::named(namespace, claims, snapshot.source()))
+            .await?;
+        let claim = self
+            .put(namespace, &snapshot.claim(&original, &taken))
+            .await?;
+        self.put(namespace, &snapshot.reader()).await?;
+        let which = running(&format!("{SNAPSHOT_LABEL}={order}"));
+        let pods = self.stores.objects.pods(namespace, &which).await?;
+        Ok(match pods.iter().find_map(address_of) {
+            Some(address) => Step::Reads(SocketAddr::new(address, Snapshot::PORT)),
+            None if claim["status"]["phase"] == "Bound" => Step::Awaits(
+                "the reader's pod does not run; see the Events of the namespace".to_owned(),
+            ),
+            None => Step::Awaits(
+                "the snapshot's claim is not bound; see the Events of the namespace".to_owned(),
+            ),
+        })
+    }
+
+    /// Deletes the objects of this mover's pod that belong to no order.
+    async fn delete_leftovers(&self, chore: &Snapshots, mover: &Mover) -> Result<(), CallError> {
+        for kind in Snapshot::KINDS {
+            let of_kind = ObjectId::named(&chore.namespace, kind, "").group_kind();
+            let Some(served) = self.stores.objects.any_version(&of_kind, "v1").await? else {
+                continue;
+            };
+            let base = mover.base.filter(|_| kind.1 == "VolumeSnapshot");
+            let mut leftovers = Vec::new();
+            let collect = |metadata: ObjectMeta| {
+                let order = order_of(&metadata, &mover.pod);
+                let is_ordered = |id| mover.orders.as_ref().is_some_and(|ids| ids.contains(&id));
+                if order.is_some_and(|id| !is_ordered(id)) && order != base {
+                    leftovers.push(metadata);
+                }
+                ControlFlow::<()>::Continue(())
+            };
+            let which = ListParams::default().labels(SNAPSHOT_LABEL);
+            self.stores
+                .objects
+                .visit(&served, &chore.namespace, which, collect)
+                .await?;
+            for metadata in leftovers {
+                let id = ObjectId::named(
+                    &chore.namespace,
+                    kind,
+                    metadata.name.as_deref().unwrap_or_default(),
+                );
+                let object = DynamicObject {
+                    types: None,
+                    metadata,
+                    data: Value::Null,
+                };
+                self.stores.objects.delete(&id, "v1", &object).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The order that an object was made for, if `pod` owns that object and nobody deletes it yet.
+fn order_of(metadata: &ObjectMeta, pod: &Value) -> Option<u32> {
+    let mut owners = metadata.owner_references.iter().flatten();
+    let is_owned = owners.any(|owner| pod["metadata"]["uid"] == owner.uid);
+    let order = metadata.labels.as_ref()?.get(SNAPSHOT_LABEL)?.parse().ok();
+    order.filter(|_| is_owned && metadata.deletion_timestamp.is_none())
+}
+
+fn with_remedy(error: &CallError) -> String {
+    match error {
+        CallError::NotFound { .. } => {
+            format!("{error}; install the snapshot controller")
+        }
+        _ if error.lacks_rights() => {
+            "the operator lacks rights; add `volumesnapshots` to the chart value `rbac.kinds`"
+                .to_owned()
+        }
+        _ => error.to_string(),
+    }
+}

@@ -1,0 +1,228 @@
+//! Marks workloads for a round when the slice, this cluster's terms or its lease change.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use hanse_core::{
+    active::Role,
+    id::WorkloadKey,
+    slice::{AssignedPlacement, Slice},
+};
+use hanse_operator_member::cluster::agenda::Agenda;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep_until},
+};
+
+use super::{status::Reporter, stores::Stores};
+
+/// The sources of the events, and the state that an event outdates.
+pub(super) struct Triggers<'a> {
+    pub(super) stores: &'a Stores<'a>,
+    pub(super) reporter: &'a Reporter<'a>,
+}
+
+impl Triggers<'_> {
+    /// Waits until this process has a slice as the active operator, and has read this cluster's terms.
+    pub(super) async fn first_inputs(&self) {
+        // The senders live as long as this process, so the waits end only with a value.
+        let mut standing = self.stores.uplink.standing();
+        let _ = standing
+            .wait_for(|standing| standing.told_as == Some(Role::Active))
+            .await;
+        let mut grants = self.stores.terms.grants.clone();
+        let mut attributes = self.stores.terms.attributes.clone();
+        let _ = grants.wait_for(Option::is_some).await;
+        let _ = attributes.wait_for(Option::is_some).await;
+    }
+
+    /// Marks all guests at the start, when a policy changes, and when this member is revoked or attached again.
+    pub(super) async fn follow_guests(&self, agenda: &Agenda<WorkloadKey>) {
+        let (mut hosting, mut standing) = (
+            self.stores.terms.hosting.clone(),
+            self.stores.uplink.standing(),
+        );
+        loop {
+            hosting.mark_unchanged();
+            let revoked = standing.borrow().revoked;
+            let mut keys: Vec<_> = self.stores.inventories.lock().keys().cloned().collect();
+            keys.extend(
+                self.stores
+                    .ledger
+                    .slice()
+                    .iter()
+                    .flat_map(|slice| slice.placements.keys().cloned()),
+            );
+            agenda.mark_all(
+                keys.into_iter()
+                    .filter(|key| key.owner != self.stores.cluster.owner),
+            );
+            let is_open = tokio::select! {
+                biased;
+                changed = hosting.changed() => changed.is_ok(),
+                changed = standing.wait_for(|standing| standing.revoked != revoked) => changed.is_ok(),
+            };
+            if !is_open {
+                return;
+            }
+        }
+    }
+
+    /// Marks the workloads whose placement or removal is new in the slice.
+    pub(super) async fn follow_slice(&self, agenda: &Agenda<WorkloadKey>) {
+        let mut slices = self.stores.uplink.slice();
+        slices.mark_changed();
+        let mut last: Option<Arc<Slice>> = None;
+        while slices.changed().await.is_ok() {
+            let Some(slice) = slices.borrow_and_update().clone() else {
+                continue;
+            };
+            // The ledger forgets no member, so a longer list has new members.
+            let before = last.as_ref().map_or(0, |last| last.members.len());
+            if slice.members.len() > before {
+                self.stores.authors.meet(&slice);
+            }
+            // Workloads whose row is gone are marked too: their round drops their report and deletes nothing.
+            if let Some(last) = &last {
+                agenda.mark_all(slice.changed_here(last).cloned());
+                let changed = slice.changed_here(last);
+                agenda.mark_first(changed.filter(|key| is_awaited(last, &slice, key)).cloned());
+                self.reporter
+                    .forget_departed(&slice, slice.changed_here(last));
+            } else {
+                let here = slice.placements.keys().chain(slice.removals.keys());
+                agenda.mark_first(here.cloned());
+            }
+            last = Some(slice);
+        }
+    }
+
+    /// Marks all placements when the terms of this cluster change.
+    pub(super) async fn follow_terms(&self, agenda: &Agenda<WorkloadKey>) {
+        let (mut grants, mut attributes) = (
+            self.stores.terms.grants.clone(),
+            self.stores.terms.attributes.clone(),
+        );
+        loop {
+            let changed = tokio::select! {
+                changed = grants.changed() => changed,
+                changed = attributes.changed() => changed,
+            };
+            if changed.is_err() {
+                return;
+            }
+            self.stores
+                .workloads
+                .for_each(|_, state| state.record = None);
+            agenda.mark_all(
+                self.stores
+                    .ledger
+                    .slice()
+                    .iter()
+                    .flat_map(|slice| slice.placements.keys().cloned()),
+            );
+        }
+    }
+
+    /// Marks the workloads whose Services the gateway stops reaching or reaches again, and the sources whose capture has a new result.
+    pub(super) async fn follow_surroundings(&self, agenda: &Agenda<WorkloadKey>) {
+        tokio::join!(
+            follow_keys(self.stores.cluster.unreachable.subscribe(), agenda),
+            follow_keys(self.stores.cluster.uncaptured.subscribe(), agenda),
+        );
+    }
+
+    /// Gives the workloads that stop with this member's lease an urgent round when the lease ends, and when it is held again.
+    pub(super) async fn follow_lease(&self, agenda: &Agenda<WorkloadKey>) {
+        let mut standing = self.stores.uplink.standing();
+        let mut held = false;
+        loop {
+            let ends = standing.borrow_and_update().lease_ends;
+            let now_held = ends.is_some_and(|ends| ends > Instant::now());
+            if now_held != held {
+                held = now_held;
+                let inventories = self.stores.inventories.lock();
+                let singles = inventories
+                    .iter()
+                    .filter(|(_, inventory)| inventory.stops_with_lease());
+                singles.for_each(|(key, _)| agenda.mark_urgent(key.clone()));
+            }
+            let over = async {
+                match ends.filter(|_| held) {
+                    Some(ends) => sleep_until(ends).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                () = over => {}
+                changed = standing.changed() => if changed.is_err() { return },
+            }
+        }
+    }
+}
+
+/// Whether replicas wait for the change of this workload from `last` to `slice`. The successor of a `Single` waits for its removal.
+fn is_awaited(last: &Slice, slice: &Slice, key: &WorkloadKey) -> bool {
+    let before = last.placements.get(key).map(Arc::as_ref);
+    let placement = slice.placements.get(key);
+    placement.is_some_and(|placement| is_new_work(before, placement))
+        || slice.removals.get(key).is_some_and(|removal| removal.stops)
+}
+
+/// When a silent member is lost, its surged replicas only get a new epoch. They must not overtake the replicas that are still missing.
+/// Data never surges, and the next primary may wait for any round of a copy.
+fn is_new_work(before: Option<&AssignedPlacement>, placement: &AssignedPlacement) -> bool {
+    let renewed = before.map(|before| AssignedPlacement {
+        epoch: placement.epoch,
+        ..before.clone()
+    });
+    placement.role.is_some() || renewed.as_ref() != Some(placement)
+}
+
+/// Marks each workload whose entry in `notes` comes, changes or goes.
+async fn follow_keys<T: Clone + PartialEq>(
+    mut notes: watch::Receiver<BTreeMap<WorkloadKey, T>>,
+    agenda: &Agenda<WorkloadKey>,
+) {
+    let mut last = notes.borrow_and_update().clone();
+    while notes.changed().await.is_ok() {
+        let newest = notes.borrow_and_update().clone();
+        let changed = last
+            .keys()
+            .chain(newest.keys())
+            .filter(|key| last.get(key) != newest.get(key));
+        agenda.mark_all(changed.cloned());
+        last = newest;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hanse_core::{data, id::Epoch};
+
+    use super::*;
+
+    #[test]
+    fn a_new_epoch_alone_is_no_new_work() {
+        let surged = AssignedPlacement::default();
+        let kept = AssignedPlacement {
+            epoch: Epoch(7),
+            ..surged.clone()
+        };
+        let standby = AssignedPlacement {
+            prepared: true,
+            ..surged.clone()
+        };
+        assert!(is_new_work(None, &surged));
+        assert!(!is_new_work(Some(&surged), &kept));
+        assert!(is_new_work(Some(&standby), &kept));
+    }
+
+    #[test]
+    fn the_demotion_of_an_unchanged_copy_goes_first() {
+        let copy = AssignedPlacement {
+            role: Some(data::Role::Diverged),
+            ..AssignedPlacement::default()
+        };
+        assert!(is_new_work(Some(&copy), &copy));
+    }
+}

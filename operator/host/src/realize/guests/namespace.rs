@@ -1,0 +1,247 @@
+//! The namespace of a workload's objects: made for a guest, and deleted when the last of its workloads is removed.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use hanse_core::grant::Consent;
+use hanse_crds::names;
+use hanse_operator_member::cluster::{
+    CallError, Cluster, applying, bounded, creating, merging, optional,
+};
+use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim};
+use kube::{
+    Api, Client, ResourceExt,
+    api::{DeleteParams, ListParams, Patch},
+};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::{
+    sync::{RwLock, RwLockReadGuard, RwLockWriteGuard},
+    time::Instant,
+};
+use tracing::info;
+
+use super::limits::Limits;
+use crate::realize::{build::verify::Verified, objects::inventory};
+
+/// How long a namespace that was just made or found is not read again. A change of its labels is reverted with a later placement there.
+/// Its deletion shows when an object cannot be made in it.
+const FRESH: Duration = Duration::from_secs(30);
+
+/// The namespaces of placements, as far as this process has just seen them: with many placements at once, each namespace is asked for
+/// and made once.
+#[derive(Debug, Default)]
+pub(crate) struct Namespaces {
+    /// Read while a placement gets its inventory and its namespace; written while a namespace that is no longer used is removed.
+    usage: RwLock<()>,
+    fresh: Mutex<BTreeMap<String, Fresh>>,
+}
+
+/// A namespace, and the limits of the guest that it was made for.
+type Applied = (Value, Option<Limits>);
+
+/// A namespace that is as it should be.
+#[derive(Debug)]
+struct Fresh {
+    applied: Applied,
+    ours: bool,
+    since: Instant,
+}
+
+impl Namespaces {
+    /// No namespace is removed until this is dropped.
+    pub(crate) async fn keep(&self) -> RwLockReadGuard<'_, ()> {
+        self.usage.read().await
+    }
+
+    /// No namespace is made until this is dropped.
+    pub(crate) async fn remove(&self) -> RwLockWriteGuard<'_, ()> {
+        let guard = self.usage.write().await;
+        self.fresh.lock().clear();
+        guard
+    }
+
+    /// It is to be looked at again.
+    pub(crate) fn forget(&self, name: &str) {
+        self.fresh.lock().remove(name);
+    }
+
+    /// Whether the namespace of a consent is Hanse's. Refuses a guest's namespace that is not: the limits of the grant would not hold there.
+    pub(crate) async fn check(
+        &self,
+        client: &Client,
+        consent: &Consent,
+    ) -> Result<bool, CallError> {
+        let ours = self.is_ours(client, &consent.namespace).await?;
+        if ours || consent.pod_security.is_none() {
+            return Ok(ours);
+        }
+        let label = names::GUEST_LABEL;
+        let message = format!(
+            "the namespace exists and was not made for a guest; ask the host to label it `{label}=<guest owner>` or to delete it"
+        );
+        Err(CallError::Refused { code: 403, message })
+    }
+
+    /// Whether it does not exist yet or was made by Hanse.
+    async fn is_ours(&self, client: &Client, name: &str) -> Result<bool, CallError> {
+        if let Some(ours) = self.fresh(name, |fresh| fresh.ours) {
+            return Ok(ours);
+        }
+        let found = optional(api(client).get(name)).await?;
+        Ok(found.is_none_or(|found| is_marked(&found)))
+    }
+
+    /// Makes the namespace of a placement. The namespace of the host's own owner only has to exist. The namespace of a
+    /// guest, if it is `ours`, is labelled with the pod security level of its grant, and gets the limits in that. A namespace
+    /// that somebody else made keeps its labels.
+    pub(crate) async fn make(
+        &self,
+        cluster: &Cluster,
+        verified: &Verified<'_>,
+        ours: bool,
+        has_fences: bool,
+    ) -> Result<(), CallError> {
+        let (owner, consent) = (&verified.key().owner, verified.consent());
+        let (client, name) = (&cluster.client, &consent.namespace);
+        let mut namespace =
+            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
+        let mut limits = None;
+        if let Some(level) = consent.pod_security.filter(|_| ours) {
+            let operators = has_fences.then_some(cluster.namespace.as_str());
+            let networks = &cluster.isolation.cluster_networks;
+            let limits = limits.insert(Limits::of(&consent.limits, operators, networks));
+            if consent.limits.gateway {
+                limits.open_gateway(&cluster.namespace);
+            }
+            namespace["metadata"]["labels"] = json!({
+                names::GUEST_LABEL: owner.as_str(),
+                names::OWNER_LABEL: owner.as_str(),
+                names::MANAGED_BY_LABEL: names::FIELD_MANAGER,
+                "pod-security.kubernetes.io/enforce": level.label(),
+            });
+        }
+        let applied = (namespace, limits);
+        if self.fresh(name, |fresh| fresh.applied == applied) == Some(true) {
+            return Ok(());
+        }
+        let (namespace, limits) = &applied;
+        if let Some(limits) = limits {
+            bounded(api(client).patch(name, &applying(), &Patch::Apply(namespace))).await?;
+            limits.apply(client, consent).await?;
+        } else {
+            make_plain(client, name).await?;
+        }
+        self.note(name, applied, ours);
+        Ok(())
+    }
+
+    fn fresh<T>(&self, name: &str, look: impl FnOnce(&Fresh) -> T) -> Option<T> {
+        let fresh = self.fresh.lock();
+        let known = fresh
+            .get(name)
+            .filter(|known| known.since.elapsed() < FRESH);
+        known.map(look)
+    }
+
+    fn note(&self, name: &str, applied: Applied, ours: bool) {
+        let since = Instant::now();
+        let mut fresh = self.fresh.lock();
+        fresh.retain(|_, known| known.since.elapsed() < FRESH);
+        let known = Fresh {
+            applied,
+            ours,
+            since,
+        };
+        fresh.insert(name.to_owned(), known);
+    }
+}
+
+/// Makes a namespace if there is none. To apply it would take away the labels that a workload has given it.
+async fn make_plain(client: &Client, name: &str) -> Result<(), CallError> {
+    // An admission policy may refuse even to ask for one that exists.
+    if optional(api(client).get_metadata(name)).await?.is_some() {
+        return Ok(());
+    }
+    let mut namespace = Namespace::default();
+    namespace.metadata.name = Some(name.to_owned());
+    match bounded(api(client).create(&creating(), &namespace)).await {
+        Ok(_) | Err(CallError::Conflict) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Notes that something in a namespace made for a guest stays without its workload.
+pub(crate) async fn keep(client: &Client, name: &str) -> Result<(), CallError> {
+    let patch = json!({"metadata": {"annotations": {names::KEEPS_ANNOTATION: names::TRUE}}});
+    let (api, merging, patch) = (api(client), merging(), Patch::Merge(&patch));
+    let kept = api.patch_metadata(name, &merging, &patch);
+    optional(kept).await.map(drop)
+}
+
+/// Whether a namespace has claims that no owner will delete. The claims of a `StatefulSet` are in no inventory. A namespace whose claims
+/// the operator may not list counts as having claims.
+async fn has_claims(client: &Client, namespace: &str) -> Result<bool, CallError> {
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
+    let stays = |claim: &PersistentVolumeClaim| {
+        claim.metadata.deletion_timestamp.is_none() && claim.owner_references().is_empty()
+    };
+    match bounded(claims.list(&ListParams::default())).await {
+        Ok(found) => Ok(found.items.iter().any(stays)),
+        Err(CallError::Refused { code: 403, .. }) => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
+/// Deletes a namespace made for a guest if no inventory names it any more, and nothing in it stays.
+pub(crate) async fn remove_unused(cluster: &Cluster, name: &str) -> Result<(), CallError> {
+    let (others, all) = inventory::list(cluster).await?;
+    all?;
+    let named = |other: &inventory::Inventory| other.made_namespace.as_deref() == Some(name);
+    if others.values().any(named) {
+        return Ok(());
+    }
+    let api = api(&cluster.client);
+    let found = optional(api.get(name)).await?;
+    let Some(found) = found.filter(is_marked) else {
+        return Ok(());
+    };
+    let keeps = found.annotations().contains_key(names::KEEPS_ANNOTATION);
+    if keeps || has_claims(&cluster.client, name).await? {
+        info!(namespace = name, "namespace kept for its retained objects");
+        return Ok(());
+    }
+    optional(api.delete(name, &DeleteParams::default())).await?;
+    Ok(())
+}
+
+fn is_marked(namespace: &Namespace) -> bool {
+    let labels = namespace.metadata.labels.as_ref();
+    labels.is_some_and(|labels| labels.contains_key(names::GUEST_LABEL))
+}
+
+fn api(client: &Client) -> Api<Namespace> {
+    Api::all(client.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_namespace_is_known_until_it_is_forgotten_removed_or_older_than_half_a_minute() {
+        let namespaces = Namespaces::default();
+        let known = || namespaces.fresh("acme--shop", |fresh| fresh.ours);
+        let note = || namespaces.note("acme--shop", (json!({}), None), true);
+        assert_eq!(known(), None);
+        note();
+        assert_eq!(known(), Some(true));
+        tokio::time::advance(FRESH).await;
+        assert_eq!(known(), None);
+        note();
+        namespaces.forget("acme--shop");
+        assert_eq!(known(), None);
+        note();
+        drop(namespaces.remove().await);
+        assert_eq!(known(), None);
+    }
+}

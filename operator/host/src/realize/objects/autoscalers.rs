@@ -1,0 +1,95 @@
+//! The objects that a `HorizontalPodAutoscaler` of this cluster scales. KEDA makes an HPA for each `ScaledObject`.
+//!
+//! The watch starts when a count is first found to be set through the `scale` subresource.
+
+use std::collections::BTreeSet;
+
+use hanse_core::workload::ScalePath;
+use hanse_operator_member::cluster::{watched::Watched, watching};
+use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
+use kube::{Api, Client};
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::{
+    sync::Notify,
+    time::{Duration, sleep},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{id::ObjectId, live::Live, owned::scaled_by};
+
+/// How long changes of autoscalers are collected. Each writes its status every few seconds.
+const COLLECT: Duration = Duration::from_millis(200);
+
+#[derive(Default)]
+pub(crate) struct Autoscalers {
+    needed: Notify,
+    /// `None` until the first list is complete.
+    targets: Mutex<Option<BTreeSet<ObjectId>>>,
+    /// The objects that were asked about before that.
+    assumed: Mutex<BTreeSet<ObjectId>>,
+}
+
+impl Autoscalers {
+    /// The field manager of the autoscaler that has set the count of an object. `managedFields` outlive an autoscaler.
+    pub(crate) fn manager_of<'a>(
+        &self,
+        id: &ObjectId,
+        live: &'a Value,
+        path: &ScalePath,
+    ) -> Option<&'a str> {
+        scaled_by(live, path).filter(|_| self.may_scale(id))
+    }
+
+    /// Whether an autoscaler names this object, or that is not known yet.
+    fn may_scale(&self, id: &ObjectId) -> bool {
+        let targets = self.targets.lock();
+        if let Some(targets) = &*targets {
+            return targets.contains(id);
+        }
+        self.assumed.lock().insert(id.clone());
+        self.needed.notify_one();
+        true
+    }
+
+    /// Marks the workloads whose objects get or lose an autoscaler. Runs until it is dropped.
+    pub(crate) async fn follow(&self, client: &Client, live: &Live, stop: &CancellationToken) {
+        self.needed.notified().await;
+        let watched: Watched<HorizontalPodAutoscaler> = Watched::default();
+        let mut changes = watched.version();
+        let marking = async {
+            while changes.changed().await.is_ok() {
+                let targets: BTreeSet<_> = watched
+                    .all()
+                    .into_iter()
+                    .filter_map(|(_, autoscaler)| target_of(autoscaler.as_ref().ok()?))
+                    .collect();
+                let before = self.targets.lock().replace(targets.clone());
+                let before = before.unwrap_or_else(|| std::mem::take(&mut self.assumed.lock()));
+                before
+                    .symmetric_difference(&targets)
+                    .for_each(|id| live.mark(id));
+                sleep(COLLECT).await;
+            }
+        };
+        tokio::join!(
+            watched.keep(Api::all(client.clone()), watching(), stop),
+            marking
+        );
+    }
+}
+
+fn target_of(autoscaler: &HorizontalPodAutoscaler) -> Option<ObjectId> {
+    let target = &autoscaler.spec.as_ref()?.scale_target_ref;
+    let group = target
+        .api_version
+        .as_deref()
+        .and_then(|api_version| api_version.split_once('/'))
+        .map_or("", |(group, _)| group);
+    Some(ObjectId {
+        group: group.to_owned(),
+        kind: target.kind.clone(),
+        namespace: autoscaler.metadata.namespace.clone()?,
+        name: target.name.clone(),
+    })
+}

@@ -1,0 +1,119 @@
+//! Keeps the garbage collector from deleting claims with their owner, and erases kept claims on request.
+
+use std::ops::ControlFlow;
+
+use hanse_core::{id::WorkloadKey, workload::GroupKind};
+use hanse_crds::names;
+use hanse_operator_member::cluster::CallError;
+use kube::api::{DynamicObject, ListParams, ObjectMeta};
+use serde_json::{Value, json};
+use tracing::info;
+
+use super::{CLAIM_POLICY, Objects, id::ObjectId, marks::workload_of};
+
+pub(crate) const CLAIM: &str = "PersistentVolumeClaim";
+
+/// The annotation of a claim that a controller has made for an object of this workload, which is gone.
+const LEFT_BY_ANNOTATION: &str = "hanse.dev/left-by";
+
+/// Takes `owner` out of the owner references of its claims. Returns whether it can be deleted now; if not, its status will change.
+pub(crate) async fn release(
+    objects: &Objects,
+    id: &ObjectId,
+    version: &str,
+    owner: &DynamicObject,
+) -> Result<bool, CallError> {
+    if owner.data["spec"]["volumeClaimTemplates"].is_array() && id.is("apps", "StatefulSet") {
+        // Otherwise its controller would add the references again.
+        if owner.data["spec"][CLAIM_POLICY]["whenDeleted"] == "Delete" {
+            let patch =
+                json!({"spec": {CLAIM_POLICY: {"whenDeleted": "Retain", "whenScaled": "Retain"}}});
+            objects.merge(id, version, &patch).await?;
+            return Ok(false);
+        }
+        let observed = owner.data["status"]["observedGeneration"].as_i64();
+        if observed.is_some() && observed < owner.metadata.generation {
+            return Ok(false);
+        }
+    } else if !id.group_kind().is_custom()
+        || id.namespace.is_empty()
+        || id.group_kind().is_keda_scaler()
+    {
+        return Ok(true);
+    }
+    for claim in list(objects, &id.namespace).await? {
+        let (released, others): (Vec<_>, Vec<_>) = claim
+            .owner_references
+            .iter()
+            .flatten()
+            .partition(|reference| Some(&reference.uid) == owner.metadata.uid.as_ref());
+        if !released.is_empty() {
+            let patch = json!({"metadata": {"ownerReferences": others, "annotations": {LEFT_BY_ANNOTATION: workload_of(&owner.metadata)}}});
+            let claim = ObjectId {
+                group: String::new(),
+                kind: CLAIM.to_owned(),
+                namespace: id.namespace.clone(),
+                name: claim.name.unwrap_or_default(),
+            };
+            objects.merge(&claim, "v1", &patch).await?;
+        }
+    }
+    Ok(true)
+}
+
+/// Deletes the claims that were made for a workload, unless another object or workload has taken them over.
+pub(crate) async fn erase(objects: &Objects, key: &WorkloadKey) -> Result<(), CallError> {
+    for claim in list(objects, "").await? {
+        let annotations = claim.annotations.clone().unwrap_or_default();
+        let workload =
+            workload_of(&claim).or_else(|| annotations.get(LEFT_BY_ANNOTATION)?.parse().ok());
+        let has_owner = claim
+            .owner_references
+            .is_some_and(|owners| !owners.is_empty());
+        if workload.as_ref() != Some(key)
+            || has_owner
+            || annotations.contains_key(names::ADOPTED_ANNOTATION)
+        {
+            continue;
+        }
+        let id = ObjectId::named(
+            &claim.namespace.unwrap_or_default(),
+            ("", CLAIM),
+            &claim.name.unwrap_or_default(),
+        );
+        let pods = objects.pods(&id.namespace, &ListParams::default()).await?;
+        if pods.iter().any(|pod| mounts(pod, &id.name)) {
+            info!(workload = %key, namespace = id.namespace, claim = id.name, "a claim is not erased, because a pod mounts it");
+        } else if let Some(found) = objects.get(&id, "v1").await? {
+            objects.delete(&id, "v1", &found).await?;
+            info!(workload = %key, namespace = id.namespace, claim = id.name, "erased a claim, as its owner asked");
+        }
+    }
+    Ok(())
+}
+
+fn mounts(pod: &Value, claim: &str) -> bool {
+    let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
+    volumes.any(|volume| volume["persistentVolumeClaim"]["claimName"] == claim)
+}
+
+pub(crate) async fn list(objects: &Objects, namespace: &str) -> Result<Vec<ObjectMeta>, CallError> {
+    let kind = objects
+        .kind(
+            &GroupKind {
+                group: String::new(),
+                kind: CLAIM.to_owned(),
+            },
+            "v1",
+        )
+        .await?;
+    let mut claims = Vec::new();
+    let collect = |claim| {
+        claims.push(claim);
+        ControlFlow::<()>::Continue(())
+    };
+    objects
+        .visit(&kind, namespace, ListParams::default(), collect)
+        .await?;
+    Ok(claims)
+}

@@ -1,0 +1,333 @@
+//! The objects that carry Hanse's marks, as this cluster's API server has them: one watch per kind, started on demand.
+//!
+//! A change marks the workload of the object. An object that was deleted is remembered as gone, so that the next round
+//! applies it again. While the API server cannot be reached the last known objects stay.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use futures::{StreamExt, pin_mut};
+use hanse_core::{
+    health::{self, End},
+    id::{Digest, WorkloadKey},
+    workload::GroupKind,
+};
+use hanse_crds::names;
+use hanse_operator_member::cluster::{
+    Failures,
+    agenda::{Agenda, backoff},
+    restarting, watching,
+};
+use kube::{
+    Api, Client,
+    api::{ApiResource, DynamicObject},
+    runtime::{WatchStreamExt, watcher},
+};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::{
+    id::ObjectId,
+    marks::{observer_of, workload_of},
+    owned::light,
+    served_in_any_version,
+};
+
+/// Cheap to clone; all clones share one state.
+#[derive(Clone)]
+pub(crate) struct Live {
+    client: Client,
+    agenda: Agenda<WorkloadKey>,
+    /// `None` for an object that was there and is gone.
+    objects: Arc<Mutex<BTreeMap<ObjectId, (WorkloadKey, Option<Seen>)>>>,
+    watched: Arc<Mutex<BTreeSet<GroupKind>>>,
+    /// The objects that were seen to have ended by themselves. A Job can be deleted by its time to live before a round sees it.
+    /// Each with the hash of its manifest: another object may have taken its name.
+    ended: Arc<Mutex<BTreeMap<ObjectId, (End, Digest)>>>,
+    /// The workloads whose source is this member.
+    pub(crate) sources: Arc<Mutex<BTreeSet<WorkloadKey>>>,
+    stop: CancellationToken,
+}
+
+/// An object as text: as a tree of values it takes several times the memory.
+#[derive(Debug)]
+struct Seen {
+    /// The API server's count of writes when it wrote this; `None` where it is no number.
+    revision: Option<u64>,
+    text: Box<str>,
+}
+
+impl Seen {
+    fn of(object: &Value) -> Self {
+        let revision = object["metadata"]["resourceVersion"].as_str();
+        Self {
+            revision: revision.and_then(|revision| revision.parse().ok()),
+            text: object.to_string().into(),
+        }
+    }
+
+    /// Whether it was written after `other`, as far as their revisions tell.
+    fn is_newer(&self, other: &Self) -> bool {
+        let both = self.revision.zip(other.revision);
+        both.is_none_or(|(own, other)| own > other)
+    }
+}
+
+impl Live {
+    pub(crate) fn new(
+        client: Client,
+        agenda: Agenda<WorkloadKey>,
+        stop: CancellationToken,
+    ) -> Self {
+        Self {
+            client,
+            agenda,
+            objects: Arc::default(),
+            watched: Arc::default(),
+            ended: Arc::default(),
+            sources: Arc::default(),
+            stop,
+        }
+    }
+
+    pub(crate) fn get(&self, id: &ObjectId) -> Option<Value> {
+        let objects = self.objects.lock();
+        let (_, object) = objects.get(id)?;
+        serde_json::from_str(&object.as_ref()?.text).ok()
+    }
+
+    /// Whether the object exists and belongs to this workload.
+    pub(crate) fn is_of(&self, id: &ObjectId, key: &WorkloadKey) -> bool {
+        let objects = self.objects.lock();
+        let known = objects.get(id);
+        known.is_some_and(|(of, object)| of == key && object.is_some())
+    }
+
+    /// Whether the object was deleted, other than after it had ended.
+    pub(crate) fn is_gone(&self, id: &ObjectId) -> bool {
+        let gone = self
+            .objects
+            .lock()
+            .get(id)
+            .is_some_and(|(_, object)| object.is_none());
+        gone && !self.has_ended(id)
+    }
+
+    /// Whether the newest object of this id was seen to have ended, even if it is gone.
+    pub(crate) fn has_ended(&self, id: &ObjectId) -> bool {
+        self.ended.lock().contains_key(id)
+    }
+
+    /// How the newest object of this id has ended, even if it is gone, with the hash of its manifest.
+    pub(crate) fn end(&self, id: &ObjectId) -> Option<(End, Digest)> {
+        self.ended.lock().get(id).cloned()
+    }
+
+    /// Marks the workload of an object for a round.
+    pub(crate) fn mark(&self, id: &ObjectId) {
+        if let Some((key, _)) = self.objects.lock().get(id) {
+            self.agenda.mark(key.clone());
+        }
+    }
+
+    /// Forgets that these objects have ended: they are no longer wanted.
+    pub(crate) fn forget_ended(&self, ids: &BTreeSet<ObjectId>) {
+        self.ended.lock().retain(|id, _| !ids.contains(id));
+    }
+
+    /// Forgets the deleted objects of workloads that are not placed here.
+    pub(crate) fn forget_gone(&self, is_placed: impl Fn(&WorkloadKey) -> bool) {
+        let mut objects = self.objects.lock();
+        objects.retain(|_, (key, object)| object.is_some() || is_placed(key));
+    }
+
+    /// Starts a watch for each kind that is not watched yet, in the version beside the kind.
+    pub(crate) fn watch(&self, kinds: Vec<(GroupKind, String)>) {
+        for (kind, version) in kinds {
+            if self.watched.lock().insert(kind.clone()) {
+                let live = self.clone();
+                tokio::spawn(async move {
+                    let stop = live.stop.clone();
+                    stop.run_until_cancelled(restarting(|| {
+                        live.keep(kind.clone(), version.clone())
+                    }))
+                    .await;
+                });
+            }
+        }
+    }
+
+    /// Watches a kind in this version, and once that is no longer served in another one.
+    async fn keep(&self, kind: GroupKind, version: String) {
+        let mut failures = 0;
+        loop {
+            match served_in_any_version(&self.client, &kind, &version).await {
+                Ok(found) => {
+                    if self.follow(&kind, &found.resource).await {
+                        failures = 0;
+                    }
+                }
+                Err(error) => warn!(%kind, %error, "watch failed, retrying"),
+            }
+            tokio::time::sleep(backoff(failures)).await;
+            failures += 1;
+        }
+    }
+
+    /// Watches a kind until it is no longer served in this version. Returns whether it was at first.
+    async fn follow(&self, kind: &GroupKind, resource: &ApiResource) -> bool {
+        let version = &resource.version;
+        let api: Api<DynamicObject> = Api::all_with(self.client.clone(), resource);
+        let marked = watching().labels(names::WORKLOAD_LABEL);
+        let events = watcher(api, marked).default_backoff();
+        pin_mut!(events);
+        let (mut listed, mut was_served) = (BTreeSet::new(), false);
+        let mut failures = Failures::default();
+        while let Some(event) = events.next().await {
+            if let Some(error) = failures.first(&event) {
+                warn!(%kind, %error, "the watch was interrupted");
+            }
+            match event {
+                Ok(watcher::Event::Init) => listed.clear(),
+                Ok(watcher::Event::InitApply(object)) => {
+                    listed.extend(self.changed(kind, version, &object));
+                }
+                Ok(watcher::Event::InitDone) => {
+                    was_served = true;
+                    self.forget_unlisted(kind, &listed);
+                }
+                Ok(watcher::Event::Apply(object)) => {
+                    drop(self.changed(kind, version, &object));
+                }
+                Ok(watcher::Event::Delete(object)) => {
+                    let id = id_of(kind, &object);
+                    let deleted = Seen::of(&typed(kind, version, &object));
+                    self.deleted(&id, Some(&deleted));
+                }
+                Err(error) if is_not_served(&error) => break,
+                Err(_) => {}
+            }
+        }
+        was_served
+    }
+
+    fn changed(&self, kind: &GroupKind, version: &str, object: &DynamicObject) -> Option<ObjectId> {
+        let id = id_of(kind, object);
+        let is_observed = |key: &WorkloadKey| self.sources.lock().contains(key);
+        let observer = || observer_of(&object.metadata).filter(is_observed);
+        let key = workload_of(&object.metadata).or_else(observer)?;
+        let value = light(typed(kind, version, object));
+        if self.put(&id, &key, &value) {
+            self.agenda.mark(key);
+        }
+        Some(id)
+    }
+
+    /// Takes over an object, also the API server's answer to a write before the watch shows it. Returns whether it is new.
+    pub(crate) fn put(&self, id: &ObjectId, key: &WorkloadKey, value: &Value) -> bool {
+        let mut objects = self.objects.lock();
+        let (known, seen) = (objects.get(id), Seen::of(value));
+        let known = known.and_then(|(_, known)| known.as_ref());
+        if known.is_some_and(|known| !seen.is_newer(known)) {
+            return false;
+        }
+        match health::end(value) {
+            // A task that is being removed was forgotten on purpose.
+            Some(_) if value["metadata"]["deletionTimestamp"].is_string() => None,
+            Some(end) => {
+                let manifest =
+                    value["metadata"]["annotations"][names::MANIFEST_ANNOTATION].as_str();
+                // A task from an older operator gets its hash when it is applied again.
+                let manifest = manifest
+                    .and_then(|hash| hash.parse().ok())
+                    .unwrap_or(Digest([0; 32]));
+                self.ended.lock().insert(id.clone(), (end, manifest))
+            }
+            None => self.ended.lock().remove(id),
+        };
+        objects.insert(id.clone(), (key.clone(), Some(seen)));
+        true
+    }
+
+    /// Takes over that an object is gone, which was last seen like this. Another one of its name may have been made since.
+    fn deleted(&self, id: &ObjectId, last: Option<&Seen>) {
+        let mut objects = self.objects.lock();
+        let Some((key, object)) = objects.get_mut(id) else {
+            return;
+        };
+        let is_another = |known: &Seen| last.is_some_and(|last| known.is_newer(last));
+        if object.take_if(|known| !is_another(known)).is_some() {
+            self.agenda.mark(key.clone());
+        }
+    }
+
+    fn forget_unlisted(&self, kind: &GroupKind, listed: &BTreeSet<ObjectId>) {
+        let known: Vec<ObjectId> = self.objects.lock().keys().cloned().collect();
+        let of_kind = known.iter().filter(|id| id.group_kind() == *kind);
+        of_kind
+            .filter(|id| !listed.contains(id))
+            .for_each(|id| self.deleted(id, None));
+    }
+}
+
+/// Whether the API server does not know the resource that was to be watched.
+fn is_not_served(error: &watcher::Error) -> bool {
+    let status = match error {
+        watcher::Error::InitialListFailed(kube::Error::Api(status))
+        | watcher::Error::WatchStartFailed(kube::Error::Api(status))
+        | watcher::Error::WatchFailed(kube::Error::Api(status))
+        | watcher::Error::WatchError(status) => status,
+        _ => return false,
+    };
+    status.code == 404
+}
+
+/// The object with its version and kind, which the items of a list do not carry.
+pub(crate) fn typed(
+    GroupKind { group, kind }: &GroupKind,
+    version: &str,
+    object: &DynamicObject,
+) -> Value {
+    let mut value = serde_json::to_value(object).unwrap_or_default();
+    value["apiVersion"] = if group.is_empty() {
+        json!(version)
+    } else {
+        json!(format!("{group}/{version}"))
+    };
+    value["kind"] = json!(kind);
+    value
+}
+
+fn id_of(kind: &GroupKind, object: &DynamicObject) -> ObjectId {
+    ObjectId {
+        group: kind.group.clone(),
+        kind: kind.kind.clone(),
+        namespace: object.metadata.namespace.clone().unwrap_or_default(),
+        name: object.metadata.name.clone().unwrap_or_default(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_item_of_a_list_gets_its_version_and_kind() {
+        let item: DynamicObject =
+            serde_json::from_value(json!({"metadata": {"name": "data"}})).unwrap();
+        let kind = |group: &str, kind: &str| GroupKind {
+            group: group.to_owned(),
+            kind: kind.to_owned(),
+        };
+        assert_eq!(
+            typed(&kind("", "PersistentVolumeClaim"), "v1", &item),
+            json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}})
+        );
+        let job = typed(&kind("batch", "Job"), "v1", &item);
+        assert_eq!(job["apiVersion"], "batch/v1");
+    }
+}

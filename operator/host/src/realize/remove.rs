@@ -1,0 +1,274 @@
+//! Takes a workload out of this host, and confirms that to the ledger.
+//!
+//! [`waves`] deletes the objects in order. [`stop`] stops workloads when this member's lease ends, and [`strays`] asks the ledger for the
+//! removal of workloads that it has lost. These two run beside the rounds. [`leave`] handles the objects that outlive a deletion.
+
+mod leave;
+pub(super) mod stop;
+pub(super) mod strays;
+pub(super) mod waves;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hanse_core::{
+    cause::Wait,
+    command::Command,
+    health::End,
+    id::WorkloadKey,
+    level::Level,
+    mutation::{Mutation, is_on},
+    state::{Keep, Removal},
+    statement::Statement,
+    workload::Departure,
+};
+use hanse_operator_member::cluster::{CallError, agenda::Next};
+use tracing::{info, warn};
+
+use self::waves::{Removed, Terms, remove};
+use super::{
+    bundles::Bundles,
+    guests::{
+        Guests,
+        evict::Scope,
+        namespace::{self, Namespaces},
+    },
+    ledger::LOOK_AGAIN,
+    objects::inventory::{self, Inventory},
+    source::Sources,
+    status::{Reporter, findings::WATCH_FAILED},
+    stores::Stores,
+    tenure::Tenures,
+};
+
+pub(super) struct Remover<'a> {
+    pub(super) stores: &'a Stores<'a>,
+    pub(super) namespaces: &'a Namespaces,
+    pub(super) reporter: &'a Reporter<'a>,
+    pub(super) bundles: &'a Bundles<'a>,
+    pub(super) guests: &'a Guests<'a>,
+    pub(super) tenures: &'a Tenures<'a>,
+    pub(super) sources: &'a Sources<'a>,
+}
+
+impl Remover<'_> {
+    /// Removes the objects that the inventory names, then confirms the removal to the ledger.
+    pub(super) async fn remove(&self, key: &WorkloadKey, removal: Removal) -> Next {
+        if removal.erases {
+            return Box::pin(self.erase(key, removal)).await;
+        }
+        let inventory = match self.stores.inventories.for_removal(key).await {
+            Ok(inventory) => inventory,
+            Err(error) => {
+                self.reporter
+                    .removing(key, removal.epoch, error.to_string());
+                return Next::Retry;
+            }
+        };
+        if let Some(inventory) = inventory.filter(|_| !is_on(Mutation::SeeRemoval)) {
+            let federation = self.stores.ledger.slice().map(|slice| slice.federation.id);
+            let applied = federation.map(|federation| inventory.epoch_in(&federation));
+            if applied.is_none_or(|applied| applied > removal.epoch) {
+                warn!(workload = %key, "ignored a removal that is older than the running placement");
+                return Next::Done;
+            }
+            if !self.may_remove(key, removal).await {
+                return Next::Retry;
+            }
+            if let Some(other) = self.bundles.removal_awaits(key, &inventory) {
+                if self.hand_over(key, inventory).await.is_err() {
+                    return Next::Retry;
+                }
+                self.reporter.removing(
+                    key,
+                    removal.epoch,
+                    format!("waits for workload '{}' of its bundle", other.name),
+                );
+                return Next::After(LOOK_AGAIN);
+            }
+            if !removal.deleted && !self.confirm_completed(key, &inventory).await {
+                return Next::Retry;
+            }
+            let pending = match self.remove_objects(key, inventory, removal).await {
+                Ok(pending) => pending,
+                Err(error) => {
+                    self.reporter
+                        .removing(key, removal.epoch, error.to_string());
+                    return Next::Retry;
+                }
+            };
+            // `Cause::Other` sorts last.
+            if let Some(cause) = pending.iter().map(|wait| wait.cause).min() {
+                let messages: Vec<_> = pending.into_iter().map(|wait| wait.message).collect();
+                self.reporter
+                    .removing(key, removal.epoch, cause.with(messages.join("; ")));
+                return Next::After(WATCH_FAILED);
+            }
+            self.stores.workloads.forget(key);
+            info!(workload = %key, "removed");
+        }
+        self.stores.authors.forget(key);
+        self.stores.uplink.permits().fences.forget(key);
+        self.stores.ledger.confirm_removal(key, removal.epoch).await
+    }
+
+    /// A move that keeps the claims is the leader's to decide. A deletion, and the loss of a claim, follow from commands of the owner, so
+    /// most voters have to confirm them.
+    async fn may_remove(&self, key: &WorkloadKey, removal: Removal) -> bool {
+        if removal.keep == Keep::Volumes && !removal.deleted
+            || self
+                .stores
+                .workloads
+                .with(key, |state| state.certified_removal)
+                == Some(removal)
+        {
+            return true;
+        }
+        let statement = Statement::Removal {
+            workload: key.clone(),
+            host: self.stores.cluster.member.clone(),
+            removal,
+        };
+        if let Err(why) = self.stores.uplink.certify(statement).await {
+            self.reporter.removing(
+                key,
+                removal.epoch,
+                format!("its objects stay until the removal is certified: {why}"),
+            );
+            return false;
+        }
+        self.note_certified(key, removal);
+        true
+    }
+
+    fn note_certified(&self, key: &WorkloadKey, removal: Removal) {
+        self.stores
+            .workloads
+            .update(key, |state| state.certified_removal = Some(removal));
+    }
+
+    fn knows_deletions(&self) -> bool {
+        self.stores
+            .ledger
+            .slice()
+            .is_some_and(|slice| slice.federation.level >= Level::DELETIONS)
+    }
+
+    /// Tells the ledger of the tasks that completed here before a move, so that the next host does not run them again.
+    async fn confirm_completed(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
+        let completed =
+            inventory
+                .objects
+                .keys()
+                .filter_map(|id| match self.stores.live.end(id)? {
+                    (End::Completed, manifest) => Some((id.manifest(), manifest)),
+                    (End::Failed { .. }, _) => None,
+                });
+        let objects: BTreeMap<_, _> = completed.collect();
+        objects.is_empty()
+            || !self.knows_deletions()
+            || self
+                .stores
+                .ledger
+                .confirm(Command::Complete {
+                    workload: key.clone(),
+                    objects,
+                })
+                .await
+    }
+
+    /// Removes the objects, then the inventory, then the namespace made for a guest. Returns a message for each object that is still there.
+    async fn remove_objects(
+        &self,
+        key: &WorkloadKey,
+        mut inventory: Inventory,
+        removal: Removal,
+    ) -> Result<Vec<Wait>, CallError> {
+        let Removal {
+            keep,
+            moves,
+            deleted,
+            ..
+        } = removal;
+        self.stores.live.watch(inventory.kinds());
+        let all: BTreeSet<_> = inventory.objects.keys().cloned().collect();
+        self.stores.live.forget_ended(&all);
+        let terms = Terms {
+            departure: if deleted {
+                Departure::Deleted
+            } else {
+                Departure::Moved
+            },
+            keep,
+            heirs: self.stores.ledger.heirs(key, &all),
+            moves,
+        };
+        if inventory.stay.notice.is_some() {
+            let scope = match keep {
+                Keep::Everything => Scope::Active,
+                Keep::Nothing | Keep::Volumes => Scope::Retained(terms.departure),
+            };
+            let pending = Box::pin(self.guests.evict(key, &inventory, scope)).await;
+            if !pending.is_empty() {
+                return Ok(pending.into_iter().map(Wait::from).collect());
+            }
+        }
+        let made = inventory.made_namespace.clone();
+        if let Some(made) = made.filter(|_| keep == Keep::Everything) {
+            // Before the first object loses its marks: afterwards nobody knows that it was to stay.
+            namespace::keep(self.stores.client, &made).await?;
+        }
+        Box::pin(self.make_plain(key, &inventory, removal)).await?;
+        let removed = remove(self.stores.objects, key, &terms, &mut inventory, &all).await;
+        // The next round of this removal needs no state but its certificate.
+        self.stores.workloads.forget(key);
+        self.note_certified(key, removal);
+        let Removed { mut pending, left } = removed?;
+        if let Some(observed) = inventory.source.as_ref().filter(|_| pending.is_empty()) {
+            let waits = Box::pin(self.sources.leave(key, observed, removal)).await?;
+            pending.extend(waits.map(|cause| Wait::from(format!("waiting: {cause}"))));
+        }
+        if pending.is_empty() {
+            pending.extend(self.await_fences(key, removal).await?.map(Wait::from));
+        }
+        for left in &left {
+            info!(workload = %key, left, "object retained");
+        }
+        if !pending.is_empty() {
+            self.stores.inventories.put(key, inventory);
+            return Ok(pending);
+        }
+        self.stores.waits.set(key, &BTreeSet::new());
+        let _namespaces = self.namespaces.remove().await;
+        inventory::delete(self.stores.cluster, key).await?;
+        // Another workload of this guest uses the same namespace or is about to.
+        let shared = self.stores.ledger.slice().is_some_and(|slice| {
+            let mut placed = slice.placements.keys();
+            placed.any(|other| other.owner == key.owner && other.namespace == key.namespace)
+        });
+        if let Some(made) = inventory.made_namespace.filter(|_| !shared) {
+            namespace::remove_unused(self.stores.cluster, &made).await?;
+        }
+        self.stores.inventories.forget(key);
+        Ok(Vec::new())
+    }
+
+    /// Gives other workloads the objects that they want of a companion whose removal waits. They cannot become ready before.
+    async fn hand_over(
+        &self,
+        key: &WorkloadKey,
+        mut inventory: Inventory,
+    ) -> Result<(), CallError> {
+        let mut ids = inventory.objects.keys().cloned().collect();
+        let heirs = self.stores.ledger.heirs(key, &ids);
+        ids.retain(|id| heirs.contains_key(&id.manifest()));
+        let terms = Terms {
+            departure: Departure::Pruned,
+            keep: Keep::Volumes,
+            heirs,
+            moves: false,
+        };
+        remove(self.stores.objects, key, &terms, &mut inventory, &ids).await?;
+        self.stores.inventories.put(key, inventory);
+        Ok(())
+    }
+}

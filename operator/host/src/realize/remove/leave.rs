@@ -1,0 +1,91 @@
+//! The objects that outlive a deletion: an application that is to run without Hanse, and claims that their owner later has erased.
+
+use std::time::Duration;
+
+use hanse_core::{
+    data::{is_added_by_driver, plain_patch},
+    id::WorkloadKey,
+    state::{Keep, Removal},
+    workload::Departure,
+};
+use hanse_operator_member::cluster::{CallError, agenda::Next};
+use serde_json::json;
+use tracing::warn;
+
+use super::Remover;
+use crate::realize::objects::{claims, inventory::Inventory, marks::workload_of, used::retention};
+
+/// The longest time for which a deletion waits until the controllers have replaced the pods with a fence.
+const REPLACED_WITHIN: Duration = Duration::from_mins(5);
+
+impl Remover<'_> {
+    /// Takes the fence and the data driver out of each object that stays in the last host.
+    pub(super) async fn make_plain(
+        &self,
+        key: &WorkloadKey,
+        inventory: &Inventory,
+        removal: Removal,
+    ) -> Result<(), CallError> {
+        if !removal.deleted || removal.idle || !removal.stops {
+            return Ok(());
+        }
+        for (id, entry) in inventory
+            .objects
+            .iter()
+            .filter(|(id, _)| !is_added_by_driver(&id.name, key))
+        {
+            let found = self.stores.objects.get(id, &entry.version).await?;
+            let Some(object) =
+                found.filter(|object| workload_of(&object.metadata).as_ref() == Some(key))
+            else {
+                continue;
+            };
+            let stays = removal.keep == Keep::Everything
+                || !entry.made
+                || retention(&object, Departure::Deleted).is_some();
+            let Some(patch) = plain_patch(&json!(object), key).filter(|_| stays) else {
+                continue;
+            };
+            match self.stores.objects.merge(id, &entry.version, &patch).await {
+                // The containers of a Pod or a Job cannot change.
+                Err(error)
+                    if !error.is_transient() && ["Pod", "Job"].contains(&id.kind.as_str()) => {}
+                patched => patched?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The cause of a wait while a pod that stays still needs passes. These end with the confirmation of the removal.
+    pub(super) async fn await_fences(
+        &self,
+        key: &WorkloadKey,
+        removal: Removal,
+    ) -> Result<Option<String>, CallError> {
+        if !removal.deleted || removal.idle {
+            return Ok(None);
+        }
+        let roll = self.tenures.call_roll(key, removal.epoch).await?;
+        let is_released =
+            removal.keep == Keep::Everything && !roll.is_behind && !roll.has_old_fence;
+        let waits = roll.running > 0 && !is_released && roll.waited < REPLACED_WITHIN;
+        Ok(waits.then(|| "its pods with a fence are being replaced".to_owned()))
+    }
+
+    /// Deletes the claims that earlier removals of the workload have kept.
+    pub(super) async fn erase(&self, key: &WorkloadKey, removal: Removal) -> Next {
+        // The same rule in the ledger binds only an honest leader, and only these removals get a certificate.
+        if key.owner == self.stores.cluster.owner
+            || !removal.deleted
+            || !self.may_remove(key, removal).await
+        {
+            return Next::Retry;
+        }
+        if let Err(error) = claims::erase(self.stores.objects, key).await {
+            warn!(workload = %key, %error, "cannot erase the claims of a deleted workload, retrying");
+            return Next::Retry;
+        }
+        self.stores.workloads.forget(key);
+        self.stores.ledger.confirm_removal(key, removal.epoch).await
+    }
+}

@@ -1,0 +1,297 @@
+//! Stops `Single` workloads once this member's lease and their permits are over, because another member may start them then. It also
+//! stops workloads with `failover.onDisconnect: Stop`.
+//!
+//! It needs the inventories and this cluster's API server, and nothing else: no slice, no specification, no round. So
+//! nothing that is wrong with a workload, and no earlier call of a round, holds it up, and a process that was started
+//! inside a partition stops the objects that an earlier process left running. An object that runs again is stopped again.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use futures::{StreamExt, future::join_all, stream};
+use hanse_core::{
+    fence::FROZEN_FOR,
+    id::{Epoch, Generation, WorkloadKey},
+    mutation::{Mutation, is_on},
+    slice::AssignedPlacement,
+    workload::{Stop, without_fence},
+};
+use hanse_operator_member::cluster::CallError;
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tracing::{info, warn};
+
+use crate::realize::{
+    objects::{
+        Count,
+        id::ObjectId,
+        inventory::{Inventory, Observed},
+        stop::{Running, is_stopped},
+    },
+    source::Sources,
+    stores::Stores,
+};
+
+/// How soon an object is stopped again that could not be stopped, or runs again.
+const AGAIN: Duration = Duration::from_millis(500);
+
+/// The longest that one object may take before all are looked at again.
+const STOPS_WITHIN: Duration = Duration::from_secs(3);
+
+/// Objects stopped at once: enough to hide the latency of an API server.
+const AT_ONCE: usize = 64;
+
+/// How long a process that finds its lease long over may take to attach before it holds a source. That source has run without an operator,
+/// so it was not replaced if a follower reached it.
+const ATTACHES_WITHIN: Duration = Duration::from_secs(5);
+
+pub(crate) struct Stopper<'a> {
+    pub(crate) stores: &'a Stores<'a>,
+    pub(in crate::realize) sources: &'a Sources<'a>,
+    pub(crate) stops: Mutex<BTreeMap<WorkloadKey, Stopped>>,
+}
+
+/// A workload whose permit has ended.
+pub(crate) struct Stopped {
+    since: Instant,
+    /// The placement that ran, if this process knew it.
+    placement: Option<(Epoch, Generation)>,
+    /// Each object that had replicas, with its version.
+    counts: Vec<(ObjectId, String, Count)>,
+}
+
+impl Stopper<'_> {
+    /// Keeps these workloads stopped while this member's lease is over. Runs until it is dropped.
+    pub(crate) async fn keep_stopped(&self) {
+        // The objects that were stopped since the lease ended, and have not been seen to run since.
+        let mut stopped = BTreeSet::new();
+        let (mut failed, began) = (BTreeSet::new(), Instant::now());
+        loop {
+            if self.stores.ledger.holds_lease() {
+                stopped.clear();
+                failed.clear();
+                self.lease_ends().await;
+                continue;
+            }
+            let (due, next_look) = self.due(began);
+            let running = self.running(&due, &stopped);
+            let stopping = running.into_iter().map(|object| self.stop(object));
+            let mut stopping = stream::iter(stopping).buffer_unordered(AT_ONCE);
+            while let Some((id, result)) = stopping.next().await {
+                match result {
+                    Ok(()) => {
+                        if stopped.insert(id.clone()) {
+                            info!(object = %id, namespace = id.namespace, "workload stopped: this member's lease expired");
+                        }
+                    }
+                    Err(error) => {
+                        stopped.remove(&id);
+                        if failed.insert(id.clone()) {
+                            warn!(object = %id, namespace = id.namespace, %error, "cannot stop the workload after this member's lease expired; retrying");
+                        }
+                    }
+                }
+            }
+            Box::pin(self.hold_sources(&due)).await;
+            sleep_until(next_look).await;
+        }
+    }
+
+    /// The workloads that must not run, and the time of the next look.
+    fn due(&self, began: Instant) -> (Vec<WorkloadKey>, Instant) {
+        let (mut due, mut wait) = (Vec::new(), AGAIN);
+        let inventories = self.stores.inventories.lock();
+        let mut stops = self.stops.lock();
+        stops.retain(|key, _| inventories.contains_key(key));
+        for (key, inventory) in inventories
+            .iter()
+            .filter(|(_, inventory)| inventory.stops_with_lease())
+        {
+            let left = self.stores.ledger.permit_left(key, inventory);
+            if !left.is_zero() {
+                wait = wait.min(left);
+            } else if !self.may_attach_first(key, inventory, began) {
+                stops
+                    .entry(key.clone())
+                    .or_insert_with(|| self.record(key, inventory));
+                due.push(key.clone());
+            }
+        }
+        (due, Instant::now() + wait)
+    }
+
+    fn may_attach_first(&self, key: &WorkloadKey, inventory: &Inventory, began: Instant) -> bool {
+        let terms = inventory
+            .permit
+            .as_ref()
+            .and_then(|permit| permit.terms.as_ref());
+        let Some(patience) = terms.and_then(|(_, terms)| terms.patience.limit()) else {
+            return false;
+        };
+        let lease_ends = self.stores.uplink.standing().borrow().lease_ends;
+        let was_overdue = lease_ends.is_none_or(|ends| ends + patience + ATTACHES_WITHIN < began);
+        inventory.source.is_some()
+            && was_overdue
+            && began.elapsed() < ATTACHES_WITHIN
+            && self.stores.ledger.still_hosts(key)
+    }
+
+    fn record(&self, key: &WorkloadKey, inventory: &Inventory) -> Stopped {
+        let placement = self
+            .stores
+            .ledger
+            .slice()
+            .and_then(|slice| slice.placements.get(key).cloned());
+        let scaled = inventory
+            .to_stop()
+            .filter(|(_, _, how)| *how == Stop::Scale);
+        let counts = scaled.filter_map(|(id, entry, _)| {
+            let replicas =
+                u32::try_from(entry.scale.of(&self.stores.live.get(id)?)?.as_u64()?).ok()?;
+            let count = Count {
+                path: entry.scale.clone(),
+                replicas,
+                is_partial: false,
+            };
+            (replicas > 0).then(|| (id.clone(), entry.version.clone(), count))
+        });
+        Stopped {
+            since: Instant::now(),
+            placement: placement
+                .filter(|row| !row.prepared && row.epoch == inventory.epoch)
+                .map(|row| (row.epoch, row.generation)),
+            counts: counts.collect(),
+        }
+    }
+
+    /// Starts a workload again that has kept its placement. A fault that did not keep it from running, such as a mover that cannot start,
+    /// must not keep it stopped. After a failure, the round starts it.
+    pub(crate) async fn undo(&self, key: &WorkloadKey, placement: &AssignedPlacement) {
+        let Some(stopped) = self
+            .stores
+            .ledger
+            .holds_lease()
+            .then(|| self.stops.lock().remove(key))
+            .flatten()
+        else {
+            return;
+        };
+        let inventory = self.stores.inventories.get(key).unwrap_or_default();
+        let is_same = stopped.placement == Some((placement.epoch, placement.generation))
+            && self.stores.ledger.still_hosts(key);
+        if !is_same || inventory.permit.is_none() || inventory.stay.notice.is_some() {
+            return;
+        }
+        for (id, version, count) in &stopped.counts {
+            let is_stopped = self
+                .stores
+                .live
+                .get(id)
+                .is_some_and(|live| is_stopped(&live, Stop::Scale, &count.path));
+            if is_stopped && self.stores.ledger.holds_lease() {
+                _ = self.stores.objects.scale(id, version, count).await;
+            }
+        }
+        if let Some(observed) = inventory.source.filter(|observed| observed.runs) {
+            _ = Box::pin(self.sources.resume(key, &observed)).await;
+        }
+    }
+
+    async fn hold_sources(&self, due: &[WorkloadKey]) {
+        let sources: Vec<_> = {
+            let inventories = self.stores.inventories.lock();
+            let sources = due
+                .iter()
+                .filter_map(|key| Some((key.clone(), inventories.get(key)?.source.clone()?)));
+            sources.collect()
+        };
+        let hold = async |(key, observed): (WorkloadKey, Box<Observed>)| {
+            if let Ok(Err(error)) = timeout(STOPS_WITHIN, self.sources.stop(&key, &observed)).await
+            {
+                warn!(workload = %key, %error, "cannot hold the workload after this member's lease expired; retrying");
+            }
+        };
+        join_all(sources.into_iter().map(hold)).await;
+    }
+
+    /// Waits until this member's lease may be over.
+    async fn lease_ends(&self) {
+        let mut standing = self.stores.uplink.standing();
+        let ends = standing.borrow().lease_ends;
+        if let Some(ends) = ends {
+            // A suspend of the machine ends it early.
+            let is_closed = timeout_at(
+                ends,
+                standing.wait_for(|standing| standing.lease_ends < Some(ends)),
+            )
+            .await
+            .is_ok_and(|waited| waited.is_err());
+            if is_closed {
+                sleep_until(ends).await;
+            }
+        }
+    }
+
+    /// The objects that are not known to be stopped.
+    fn running(&self, due: &[WorkloadKey], stopped: &BTreeSet<ObjectId>) -> Vec<Running> {
+        let (inventories, mut running) = (self.stores.inventories.lock(), Vec::new());
+        for (key, inventory) in due.iter().filter_map(|key| inventories.get_key_value(key)) {
+            let is_frozen = self.is_frozen(key, inventory);
+            for (id, entry, how) in inventory
+                .to_stop()
+                .filter(|_| !is_on(Mutation::StopSingles))
+            {
+                let runs = match self.stores.live.get(id) {
+                    Some(live)
+                        if is_frozen && how == Stop::Scale && has_only_current_pods(&live) =>
+                    {
+                        false
+                    }
+                    Some(live) => {
+                        !is_stopped(&live, how, &entry.scale) && !self.stores.live.has_ended(id)
+                    }
+                    None => !self.stores.live.is_gone(id) && !stopped.contains(id),
+                };
+                running.extend(runs.then(|| Running::new(id, entry, how)));
+            }
+        }
+        running
+    }
+
+    /// Whether its fences keep its pods frozen, so that these can go on when the lease returns.
+    fn is_frozen(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
+        inventory
+            .permit
+            .as_ref()
+            .is_some_and(|permit| permit.fenced_in.is_some())
+            && self.stores.uplink.permits().fences.is_guarding(key)
+            && self.stores.ledger.still_hosts(key)
+            && self
+                .stops
+                .lock()
+                .get(key)
+                .is_some_and(|stopped| stopped.since.elapsed() < FROZEN_FOR)
+    }
+
+    async fn stop(&self, object: Running) -> (ObjectId, Result<(), CallError>) {
+        let result = timeout(STOPS_WITHIN, self.stores.objects.stop(&object)).await;
+        let late = || {
+            let within = STOPS_WITHIN.as_secs();
+            Err(CallError::Unavailable(format!(
+                "timed out after {within} s"
+            )))
+        };
+        (object.id, result.unwrap_or_else(|_| late()))
+    }
+}
+
+/// Whether each pod has the object's template, and that template has a fence. A pod of an earlier template may have none.
+fn has_only_current_pods(live: &Value) -> bool {
+    let status = &live["status"];
+    status["observedGeneration"] == live["metadata"]["generation"]
+        && status["updatedReplicas"] == status["replicas"]
+        && without_fence(live).is_some()
+}

@@ -1,0 +1,309 @@
+//! One round: the way of one placement from the slice to its report. [`Rounds::run`] chooses between realizing and removing.
+
+mod tasks;
+mod warnings;
+
+use std::{sync::Arc, time::Duration};
+
+use hanse_core::{
+    command::Command,
+    data::Role,
+    id::WorkloadKey,
+    slice::{AssignedPlacement, Slice},
+};
+use hanse_operator_member::{
+    cluster::{CallError, agenda::Next},
+    seal::SealError,
+};
+use tracing::warn;
+
+use super::{
+    apply::Host,
+    build::{
+        build,
+        verify::{Refusal, Verified, verify},
+    },
+    bundles::Bundles,
+    data::Copies,
+    gates::Gates,
+    guests::{Guests, admission::Unadmitted},
+    inputs::Inputs,
+    ledger::LOOK_AGAIN,
+    objects::inventory::Inventory,
+    remove::{Remover, stop::Stopper},
+    restarts::{Restarts, ordered_objects},
+    source::Sources,
+    state::{chore::Chore, copy::Target, exposure::RESOLVE_EVERY},
+    status::{Reporter, findings::Findings},
+    stores::Stores,
+    tenure::Tenures,
+};
+
+/// How soon a guest over a limit is checked again: another workload of its owner may have left.
+const COUNT_AGAIN: Duration = Duration::from_secs(5);
+
+/// How soon a host looks again whether its fences have the new terms.
+const CONFIRM_AGAIN: Duration = Duration::from_secs(1);
+
+const PROMISE_RUNS: &str = "the end of this member's promise to the former primary";
+
+pub(super) struct Rounds<'a> {
+    pub(super) stores: &'a Stores<'a>,
+    pub(super) inputs: &'a Inputs<'a>,
+    pub(super) guests: &'a Guests<'a>,
+    pub(super) host: &'a Host<'a>,
+    pub(super) copies: &'a Copies<'a>,
+    pub(super) sources: &'a Sources<'a>,
+    pub(super) tenures: &'a Tenures<'a>,
+    pub(super) stopper: &'a Stopper<'a>,
+    pub(super) gates: &'a Gates<'a>,
+    pub(super) restarts: &'a Restarts<'a>,
+    pub(super) remover: &'a Remover<'a>,
+    pub(super) bundles: &'a Bundles<'a>,
+    pub(super) reporter: &'a Reporter<'a>,
+}
+
+impl Rounds<'_> {
+    /// Realizes or removes a workload, as its rows in the slice say.
+    pub(super) async fn run(&self, key: &WorkloadKey) -> Next {
+        let Some(slice) = self.stores.ledger.slice() else {
+            return Next::Retry;
+        };
+        let placement = slice.placements.get(key).map(Arc::as_ref);
+        let removal = slice.removals.get(key).copied();
+        if let Err(error) = self.stores.inventories.migrate(key, placement).await {
+            let message = format!("cannot migrate the labels of its objects, retrying: {error}");
+            if let Some(placement) = placement {
+                self.reporter.failed(key, placement, &message);
+            } else if let Some(removal) = removal {
+                self.reporter.removing(key, removal.epoch, message);
+            }
+            return Next::Retry;
+        }
+        if let Some(epoch) = placement
+            .map(|placement| placement.epoch)
+            .or_else(|| removal.map(|removal| removal.epoch))
+            && !self.inputs.undo_forged_epoch(&slice, key, epoch).await
+        {
+            return Next::Retry;
+        }
+        let moves_away = match placement {
+            // A primary that was replaced while it was lost has to stop at once.
+            Some(placement) => placement.prepared && placement.role != Some(Role::Diverged),
+            None => removal.is_some_and(|removal| !removal.deleted && !removal.stops),
+        };
+        let has_old_record = slice.old_records.contains_key(key);
+        if moves_away && let Some(wait) = self.stores.workloads.leave_answers(key, has_old_record) {
+            let pending = if has_old_record {
+                "its pods stay until external-dns has read the new records, for at most 10 minutes"
+            } else {
+                "its pods stay until the DNS TTL expires"
+            };
+            if let Some(removal) = removal {
+                self.reporter.removing(key, removal.epoch, pending);
+            }
+            return Next::After(wait);
+        }
+        match (placement, removal) {
+            // Later primaries wait for this confirmation, so it is due also if the placement is refused.
+            (Some(placement), Some(removal)) if placement.role == Some(Role::Diverged) => {
+                Box::pin(self.keep_tenure(&slice, key, placement)).await;
+                self.copies.confirm_demotion(key, removal).await
+            }
+            (Some(placement), _) => Box::pin(self.keep_tenure(&slice, key, placement)).await,
+            (None, Some(removal)) => self.remover.remove(key, removal).await,
+            // A workload without a row in the slice is not deleted.
+            (None, None) => {
+                self.reporter.forget_departed(&slice, std::iter::once(key));
+                Next::Done
+            }
+        }
+    }
+
+    /// Realizes a placement between the steps of its tenure. These are due also if the placement is refused.
+    async fn keep_tenure(
+        &self,
+        slice: &Slice,
+        key: &WorkloadKey,
+        placement: &AssignedPlacement,
+    ) -> Next {
+        let steps = async {
+            let promised = self.tenures.promised_for(key, placement).await?;
+            if !promised.is_zero() {
+                let findings = Findings {
+                    waiting: Some(PROMISE_RUNS.into()),
+                    ..Findings::default()
+                };
+                self.reporter
+                    .applied(key, placement, &findings, Vec::new())
+                    .await;
+                return Ok(Next::After(promised));
+            }
+            self.tenures.store(key, placement).await?;
+            self.stopper.undo(key, placement).await;
+            let next = Box::pin(self.realize(slice, key, placement)).await;
+            // The first round has only now made the inventory.
+            self.tenures.store(key, placement).await?;
+            let is_confirmed = self.tenures.confirm(slice, key, placement).await?;
+            Ok(if is_confirmed {
+                next
+            } else {
+                next.sooner(Next::After(CONFIRM_AGAIN))
+            })
+        };
+        steps.await.unwrap_or_else(|error: CallError| {
+            warn!(workload = %key, %error, "cannot keep the terms of a failover, retrying");
+            Next::Retry
+        })
+    }
+
+    /// Verifies, builds, applies and reports a placement. Each step that has to look again returns when it is due.
+    async fn realize(
+        &self,
+        slice: &Slice,
+        key: &WorkloadKey,
+        placement: &AssignedPlacement,
+    ) -> Next {
+        self.gates.note_failure(key, placement);
+        let verified = match self.admit(slice, key, placement).await {
+            Ok(verified) => verified,
+            Err(next) => return next,
+        };
+        self.stores.workloads.learn_rules(&verified);
+        self.stores.workloads.learn_routes(&verified);
+        Box::pin(self.gates.learn(&verified)).await;
+        let tasks = tasks::of(&verified);
+        let ordered = ordered_objects(&verified);
+        let warnings = warnings::of(&verified, slice, &self.stores.cluster.member);
+        let (mut copy_target, chore) = (Target::of(&verified), Chore::of(&verified));
+
+        let mut built = build(verified);
+        self.copies.free_the_node(&mut built).await;
+        if let Some(target) = &mut copy_target {
+            self.copies
+                .keep_barrier(&mut built, self.stores.live, target);
+        }
+        let source = Box::pin(self.sources.prepare(&mut built)).await;
+        let mut findings = Box::pin(self.host.apply(built)).await;
+        let is_source = source.is_some();
+        let source_due = Box::pin(self.sources.finish(key, source, &mut findings)).await;
+
+        self.copies.learn(key, copy_target, chore);
+        let names_due = self.resolve_host_names(key).await;
+        let reporting = self.reporter.applied(key, placement, &findings, warnings);
+        let report_due = reporting.await;
+        self.bundles.wake_main(key);
+        // The pods of a source belong to the tool that deploys it.
+        let ordered = if is_source { &[] } else { &ordered[..] };
+        let stuck_due = Box::pin(self.restarts.replace_stuck(key, ordered)).await;
+
+        let ended = tasks::newly_ended(self.stores.live, key, placement, &tasks);
+        if let Err(next) = Box::pin(self.conclude(slice, key, placement, ended)).await {
+            return next;
+        }
+        source_due.or(report_due.or(stuck_due).sooner(names_due))
+    }
+
+    /// Resolves the targets of the workload's host names. No watch shows a new address in DNS, or that an ACME challenge has expired.
+    async fn resolve_host_names(&self, key: &WorkloadKey) -> Next {
+        let (workloads, client) = (self.stores.workloads, self.stores.client);
+        let resolving = workloads.resolve_targets(key, self.stores.live, client);
+        if resolving.await || !self.reporter.challenges(key).is_empty() {
+            return Next::After(RESOLVE_EVERY);
+        }
+        Next::Done
+    }
+
+    /// Tells the ledger of the `ended` tasks and of a demotion, restarts the pods that the owner names, and stores the start of a primary.
+    /// An error replaces the due times of the earlier steps.
+    async fn conclude(
+        &self,
+        slice: &Slice,
+        key: &WorkloadKey,
+        placement: &AssignedPlacement,
+        mut ended: Vec<Command>,
+    ) -> Result<(), Next> {
+        ended.extend(self.stores.workloads.attestation(key));
+        for command in ended {
+            if !self.stores.ledger.confirm(command).await {
+                return Err(Next::Retry);
+            }
+        }
+        if let (Some(Role::Source), Some(removal)) = (placement.role, slice.removals.get(key)) {
+            return Err(self.copies.confirm_demotion(key, *removal).await);
+        }
+        if let Err(error) = Box::pin(self.restarts.restart_named(key, placement)).await {
+            warn!(workload = %key, %error, "cannot restart a pod");
+            return Err(Next::Retry);
+        }
+        if placement.role == Some(Role::Primary) {
+            let storing = Box::pin(self.copies.remember_start(key, placement.epoch));
+            storing.await.map_err(|_| Next::Retry)?;
+        }
+        Ok(())
+    }
+
+    /// The placement, if this host may apply it now. Otherwise reports the cause, and returns when the next round is due.
+    async fn admit<'p>(
+        &'p self,
+        slice: &'p Slice,
+        key: &'p WorkloadKey,
+        placement: &'p AssignedPlacement,
+    ) -> Result<Verified<'p>, Next> {
+        // The stopper is stopping the workload beside this round, whatever else is wrong with it.
+        let runs_single = self
+            .stores
+            .inventories
+            .has(key, Inventory::stops_with_lease);
+        if runs_single && !self.stores.ledger.holds_lease() {
+            return Err(self.await_lease(key, placement));
+        }
+        let dereferenced = self
+            .inputs
+            .dereference(slice, key, placement)
+            .await
+            .ok_or(Next::Retry)?;
+        let mut verified =
+            verify(dereferenced).map_err(|refusal| self.refuse(key, placement, &refusal))?;
+        if !self.inputs.may_apply_version(slice, &verified).await
+            || !self.inputs.may_apply_revision(&verified).await
+        {
+            return Err(Next::Retry);
+        }
+        if verified.stops_with_lease() && !self.stores.ledger.holds_lease() {
+            return Err(self.await_lease(key, placement));
+        }
+        if let Err(refusal) = self.guests.admit(&mut verified) {
+            self.gates.learn_refused(key, placement);
+            self.reporter.refused(key, placement, &refusal.to_string());
+            return Err(match refusal {
+                Unadmitted::OverLimit(_) => Next::After(COUNT_AGAIN),
+                Unadmitted::Withdrawn | Unadmitted::NotListed(_) => Next::Done,
+            });
+        }
+        Ok(verified)
+    }
+
+    /// Reports a placement that failed its verification.
+    fn refuse(&self, key: &WorkloadKey, placement: &AssignedPlacement, refusal: &Refusal) -> Next {
+        self.gates.learn_refused(key, placement);
+        self.reporter.refused(key, placement, &refusal.to_string());
+        // A key or a certificate may come without a change of the placement.
+        let may_pass = matches!(
+            refusal,
+            Refusal::Sealed(SealError::NoKey) | Refusal::Unvouched { .. }
+        );
+        if may_pass { Next::Retry } else { Next::Done }
+    }
+
+    /// Reports a placement that has stopped. The next round is due soon, because a heartbeat may be acknowledged just after the lease has ended.
+    fn await_lease(&self, key: &WorkloadKey, placement: &AssignedPlacement) -> Next {
+        let runs_on = self.stores.inventories.has(key, |known| {
+            !self.stores.ledger.permit_left(key, known).is_zero()
+        });
+        if !runs_on {
+            self.reporter.stopped(key, placement);
+        }
+        Next::After(LOOK_AGAIN)
+    }
+}

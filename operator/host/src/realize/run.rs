@@ -1,0 +1,195 @@
+//! Connects the jobs of a host, and runs them.
+
+use std::sync::OnceLock;
+
+use futures::{FutureExt as _, future::BoxFuture};
+use hanse_core::id::WorkloadKey;
+use hanse_operator_member::{
+    authors::Authors,
+    cluster::{
+        Cluster,
+        agenda::{Agenda, Next},
+        terms::Terms,
+    },
+    identity::KeptMembership,
+    seal::Circles,
+    uplink::Uplink,
+};
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    apply::{Contests, Host},
+    bundles::Bundles,
+    data::Copies,
+    follow::Triggers,
+    gates::Gates,
+    guests::{Guests, namespace::Namespaces},
+    inputs::Inputs,
+    inspect::Inspector,
+    ledger::Ledger,
+    metrics::RealizeMetrics,
+    objects::{
+        Objects, autoscalers::Autoscalers, inventories::Inventories, live::Live,
+        pod_lists::PodLists, waits::Waits,
+    },
+    remove::{Remover, stop::Stopper, strays::ask_about_strays},
+    restarts::Restarts,
+    round::Rounds,
+    source::Sources,
+    state::Workloads,
+    status::Reporter,
+    stores::Stores,
+    tenure::Tenures,
+    trial::Trials,
+};
+
+/// The workloads that get a round at once: enough to hide the latency of an API server, and few enough to leave it capacity for its other
+/// clients.
+const ROUNDS: usize = 16;
+
+/// Realizes until `stop`.
+#[must_use]
+pub fn run<'a>(
+    cluster: &'a Cluster,
+    uplink: &'a Uplink,
+    terms: &'a Terms,
+    membership: &'a KeptMembership,
+    metrics: RealizeMetrics,
+    stop: &'a CancellationToken,
+) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        let agenda = &Agenda::new();
+        let objects = &Objects::new(cluster.client.clone());
+        let stores = Stores {
+            cluster,
+            client: &cluster.client,
+            uplink,
+            ledger: Ledger { uplink },
+            terms,
+            authors: &Authors::new(membership.clone(), uplink.clone()),
+            agenda,
+            objects,
+            live: &Live::new(cluster.client.clone(), agenda.clone(), stop.clone()),
+            waits: &Waits::new(cluster.client.clone(), agenda.clone(), stop.clone()),
+            autoscalers: &Autoscalers::default(),
+            pods: &PodLists::default(),
+            inventories: &Inventories::new(cluster, objects),
+            workloads: &Workloads::default(),
+        };
+        run_jobs(&stores, metrics, stop).await;
+    })
+}
+
+/// Gives each job the jobs that it calls, and runs them.
+async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &CancellationToken) {
+    let (circles, reports) = (Circles::new(stores.uplink.clone()), Mutex::default());
+    let reporter = &Reporter { stores, reports };
+    let bundles = &Bundles { stores, reporter };
+    let guests = &Guests { stores, reporter };
+    let sources = &Sources { stores };
+    let tenures = &Tenures { stores };
+    let namespaces = &Namespaces::default();
+    let rounds = Rounds {
+        stores,
+        inputs: &Inputs { stores, circles },
+        guests,
+        host: &Host {
+            stores,
+            namespaces,
+            bundles,
+            contests: Contests::default(),
+            metrics,
+        },
+        copies: &Copies {
+            stores,
+            chores: Agenda::new(),
+            sources,
+            tenures,
+        },
+        sources,
+        tenures,
+        stopper: &Stopper {
+            stores,
+            sources,
+            stops: Mutex::default(),
+        },
+        gates: &Gates {
+            stores,
+            reporter,
+            checks: Agenda::new(),
+            http: OnceLock::new(),
+        },
+        restarts: &Restarts { stores },
+        remover: &Remover {
+            stores,
+            namespaces,
+            reporter,
+            bundles,
+            guests,
+            tenures,
+            sources,
+        },
+        bundles,
+        reporter,
+    };
+    // The objects of the readable inventories stop with the lease, also while another inventory cannot be read.
+    tokio::join!(
+        stop.run_until_cancelled(rounds.stopper.keep_stopped()),
+        run_rounds(&rounds, stop).boxed()
+    );
+}
+
+/// Waits for the first inputs, then runs the rounds and the loops that mark workloads for them.
+async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
+    let (stores, reporter, guests) = (rounds.stores, rounds.reporter, rounds.guests);
+    let (cluster, agenda, live) = (stores.cluster, stores.agenda, stores.live);
+    let triggers = &Triggers { stores, reporter };
+    let inspector = Inspector { stores };
+    let trials = Trials {
+        stores,
+        inputs: rounds.inputs,
+        guests,
+        host: rounds.host,
+    };
+    let reading = stores.inventories.read_all(live);
+    if stop.run_until_cancelled(reading).await.is_none() {
+        return;
+    }
+    // Until the slice and the terms are known, nothing is applied, and only guests under notice are removed.
+    tokio::select! {
+        biased;
+        () = stop.cancelled() => return,
+        () = triggers.first_inputs() => {}
+        () = serve_notices(guests, triggers, stop).boxed() => return,
+    }
+    let round = |key: WorkloadKey| {
+        cluster.backlog.is(agenda.waiting_first());
+        async move { guests.with_notice(&key, Box::pin(rounds.run(&key))).await }
+    };
+    tokio::join!(
+        agenda.work(ROUNDS, stop, round),
+        stop.run_until_cancelled(triggers.follow_slice(agenda)),
+        stop.run_until_cancelled(triggers.follow_terms(agenda)),
+        stop.run_until_cancelled(triggers.follow_guests(agenda)),
+        stop.run_until_cancelled(triggers.follow_lease(agenda)),
+        stop.run_until_cancelled(triggers.follow_surroundings(agenda)),
+        stop.run_until_cancelled(trials.answer_trials()),
+        stop.run_until_cancelled(inspector.answer_inspections().boxed()),
+        stop.run_until_cancelled(stores.autoscalers.follow(&cluster.client, live, stop)),
+        stop.run_until_cancelled(ask_about_strays(stores.ledger, stores.inventories)),
+        rounds.gates.check_gates(stop).boxed(),
+        stop.run_until_cancelled(rounds.copies.poll_copies().boxed()),
+        rounds.copies.do_chores(stop).boxed(),
+    );
+}
+
+/// Ends guests in a process that has no slice, because its member is cut off or revoked.
+async fn serve_notices(guests: &Guests<'_>, triggers: &Triggers<'_>, stop: &CancellationToken) {
+    let agenda = Agenda::new();
+    let round = |key| async move { guests.with_notice(&key, async { Next::Done }).await };
+    tokio::join!(
+        agenda.work(ROUNDS, stop, round),
+        triggers.follow_guests(&agenda)
+    );
+}

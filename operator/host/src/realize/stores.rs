@@ -1,0 +1,35 @@
+//! The inputs, caches and state that the jobs of a host share.
+
+use hanse_core::id::WorkloadKey;
+use hanse_operator_member::{
+    authors::Authors,
+    cluster::{Cluster, agenda::Agenda, terms::Terms},
+    uplink::Uplink,
+};
+
+use super::{
+    ledger::Ledger,
+    objects::{
+        Objects, autoscalers::Autoscalers, inventories::Inventories, live::Live,
+        pod_lists::PodLists, waits::Waits,
+    },
+    state::Workloads,
+};
+
+pub(crate) struct Stores<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) client: &'a kube::Client,
+    pub(crate) uplink: &'a Uplink,
+    pub(crate) ledger: Ledger<'a>,
+    pub(crate) terms: &'a Terms,
+    pub(crate) authors: &'a Authors,
+    /// The workloads that need a round.
+    pub(crate) agenda: &'a Agenda<WorkloadKey>,
+    pub(crate) objects: &'a Objects,
+    pub(crate) live: &'a Live,
+    pub(crate) waits: &'a Waits,
+    pub(crate) autoscalers: &'a Autoscalers,
+    pub(crate) pods: &'a PodLists,
+    pub(crate) inventories: &'a Inventories<'a>,
+    pub(crate) workloads: &'a Workloads,
+}
