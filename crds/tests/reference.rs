@@ -31,6 +31,7 @@ const SOURCES: &[&str] = &[
     "operator/voter/src",
     "operator/home/src",
     "operator/host/src",
+    "operator/traffic/src",
     "operator/core/src",
     "operator/cli/src",
     "operator/mover/src",

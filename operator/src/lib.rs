@@ -24,17 +24,16 @@
 pub mod enter;
 pub mod fence;
 pub mod gateway;
-mod names;
 pub mod ops;
 mod released;
 pub mod run;
-mod services;
 
 pub use hanse_operator_home::{observe, report};
 pub use hanse_operator_host::realize;
 pub use hanse_operator_member::{
     authors, cluster, environment, identity, invitation, peer, seal, settings, uplink,
 };
+use hanse_operator_traffic::{names, services};
 pub use hanse_operator_voter::{backup, replicate, voter};
 
 // The paths of earlier releases.

@@ -21,6 +21,7 @@ const CRATES: &[&str] = &[
     "voter/src",
     "home/src",
     "host/src",
+    "traffic/src",
     "core/src",
     "cli/src",
     "mover/src",
@@ -37,7 +38,7 @@ const LAYERS: &[(&str, &[&str], &str)] = &[
         &[],
         "peer environment identity invitation settings cluster uplink authors seal",
     ),
-    ("src", &[], "names services ops fence gateway enter run"),
+    ("src", &[], "ops fence gateway enter run"),
     (
         "host/src",
         &["realize"],

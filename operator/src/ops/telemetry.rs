@@ -22,7 +22,7 @@ use crate::settings::LogFormat;
 const DEFAULT_FILTER: &str = "info,openraft=error,rustic_core=warn,jiff=error,kube_client::client=error,kube_client::client::builder=off,kube_client::client::tls=warn";
 
 /// The operator's other crates. A filter may name their modules as modules of `hanse_operator`, as their Rust paths do.
-const CRATES: &[&str] = &["member", "voter", "home", "host"];
+const CRATES: &[&str] = &["member", "voter", "home", "host", "traffic"];
 
 /// Why logging could not be started.
 #[derive(Debug, thiserror::Error)]

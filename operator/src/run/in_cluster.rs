@@ -164,13 +164,7 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
             uplink,
             catalog.subscribe()
         ))),
-        Box::pin(services::run(
-            &cluster,
-            uplink,
-            &terms,
-            &settings.gateway,
-            stop
-        )),
+        services::run(&cluster, uplink, &terms, &settings.gateway, stop),
         notify::run(&cluster, uplink, &local, webhook, stop),
     );
 }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 /// The zones at one moment.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Catalog {
+pub struct Catalog {
     pub(super) zones: Zones,
     pub(super) directory: Directory,
     /// The pending ACME challenges of each workload that has any.
@@ -29,7 +29,8 @@ pub(crate) struct Catalog {
 
 impl Catalog {
     /// The zones before the first slice.
-    pub(crate) fn unloaded(zones: Zones) -> Self {
+    #[must_use]
+    pub fn unloaded(zones: Zones) -> Self {
         Self {
             zones,
             ..Self::default()

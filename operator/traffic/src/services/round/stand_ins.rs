@@ -4,16 +4,14 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use hanse_core::gateway::{Addressing, SharedService, Table};
 use hanse_crds::names;
+use hanse_operator_member::cluster::CallError;
 use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
 use kube::{Resource as _, ResourceExt as _};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Rounds;
-use crate::{
-    cluster::CallError,
-    services::objects::{self, label},
-};
+use crate::services::objects::{self, label};
 
 /// No object has this version, so that a server-side apply with it can only create.
 const CREATE_ONLY: &str = "1";

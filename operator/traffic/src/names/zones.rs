@@ -10,22 +10,21 @@ use hanse_core::{
     state::Outcome,
     zone::{Zones, default_name_server},
 };
+use hanse_operator_member::{
+    cluster::{Cluster, optional},
+    settings::dns::{DnsSettings, MAX_NAME_SERVERS},
+    uplink::Uplink,
+};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Api;
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::{
-    cluster::{Cluster, optional},
-    settings::dns::{DnsSettings, MAX_NAME_SERVERS},
-    uplink::Uplink,
-};
-
 const PROPOSE_AGAIN: Duration = Duration::from_secs(5);
 
 /// Proposes this member's zones whenever the ledger has other zones. An external zone waits for the CRD of external-dns, so that no
 /// workload is `Routed` while its records cannot be written. Ends only with the uplink.
-pub(crate) async fn publish_zones(uplink: &Uplink, cluster: &Cluster, zones: &Zones) {
+pub async fn publish_zones(uplink: &Uplink, cluster: &Cluster, zones: &Zones) {
     if zones.0.values().any(|zone| zone.external) {
         let mut served = zones.clone();
         served.0.retain(|_, zone| !zone.external);

@@ -7,17 +7,17 @@ use hanse_core::{
     gateway::{Addressing, Gateway, Table, Tenant},
     id::{MemberName, WorkloadKey},
 };
-use tokio::time::{sleep, timeout};
-use tracing::warn;
-
-use super::watches::Watches;
-use crate::{
+use hanse_operator_member::{
     cluster::Cluster,
     environment::PodAccess,
     identity::OwnMember as _,
     peer::tunnel::{Identity, Request, gateway_seeds},
     uplink::Uplink,
 };
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use super::watches::Watches;
 
 const PROBE_EVERY: Duration = Duration::from_secs(5);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -7,6 +7,12 @@ use hanse_core::{
     traffic::external_addresses, workload::GATEWAY_LABEL,
 };
 use hanse_crds::names;
+use hanse_operator_member::{
+    cluster::{CallError, Cluster, Failures, bounded, merging, optional},
+    identity::OwnMember as _,
+    peer::tunnel::{Identity, gateway_seeds},
+    uplink::Uplink,
+};
 use k8s_openapi::{
     ByteString, NamespaceResourceScope,
     api::{
@@ -24,12 +30,6 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::{SEEDS_KEY, objects::slice_selector, watches::Watches};
-use crate::{
-    cluster::{CallError, Cluster, Failures, bounded, merging, optional},
-    identity::OwnMember as _,
-    peer::tunnel::{Identity, gateway_seeds},
-    uplink::Uplink,
-};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 

@@ -14,6 +14,15 @@ use hanse_core::{
     workload::GATEWAY_LABEL,
 };
 use hanse_crds::names;
+use hanse_operator_member::{
+    cluster::{
+        CallError, Cluster,
+        agenda::{Agenda, Next},
+        applying, bounded, optional,
+        watched::{Text, Watched},
+    },
+    uplink::Uplink,
+};
 use k8s_openapi::{
     NamespaceResourceScope,
     api::core::v1::{ConfigMap, Namespace},
@@ -34,15 +43,6 @@ use super::{
     objects::{self, label},
     views::{ALL, Known, Views},
     watches::Watches,
-};
-use crate::{
-    cluster::{
-        CallError, Cluster,
-        agenda::{Agenda, Next},
-        applying, bounded, optional,
-        watched::{Text, Watched},
-    },
-    uplink::Uplink,
 };
 
 /// Namespaces processed at once.

@@ -15,14 +15,13 @@ use hanse_core::{
     slice::Slice,
     statement::Statement,
 };
-use imbl::OrdMap;
-use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
-
-use crate::{
+use hanse_operator_member::{
     cluster::{Cluster, agenda::Agenda, terms::Terms},
     uplink::{Certificates, Confirmations, Uplink},
 };
+use imbl::OrdMap;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
 
 /// The time between two looks at the former hosts.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

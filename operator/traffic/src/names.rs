@@ -18,8 +18,8 @@ mod server;
 mod verify;
 mod zones;
 
-pub(crate) use catalog::Catalog;
-pub(crate) use external::keep_dns_endpoints;
-pub(crate) use follow::follow;
-pub(crate) use server::NameServer;
-pub(crate) use zones::publish_zones;
+pub use catalog::Catalog;
+pub use external::keep_dns_endpoints;
+pub use follow::follow;
+pub use server::NameServer;
+pub use zones::publish_zones;

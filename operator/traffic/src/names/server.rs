@@ -36,7 +36,7 @@ const ACCEPT_AGAIN: Duration = Duration::from_millis(50);
 const NICENESS: i32 = 5;
 
 /// Answers from the newest catalog.
-pub(crate) struct NameServer {
+pub struct NameServer {
     catalog: watch::Receiver<Arc<Catalog>>,
 
     rate_limit: u32,
@@ -44,7 +44,7 @@ pub(crate) struct NameServer {
 }
 
 impl NameServer {
-    pub(crate) fn new(
+    pub fn new(
         catalog: watch::Receiver<Arc<Catalog>>,
         rate_limit: u32,
         registry: &Registry,
@@ -67,11 +67,7 @@ impl NameServer {
     }
 
     /// Serves until `stop`.
-    pub(crate) async fn run(
-        self,
-        address: SocketAddr,
-        stop: CancellationToken,
-    ) -> anyhow::Result<()> {
+    pub async fn run(self, address: SocketAddr, stop: CancellationToken) -> anyhow::Result<()> {
         let (ended, result) = oneshot::channel();
         thread::Builder::new().name("dns".into()).spawn(move || {
             // On Linux this concerns the calling thread only.

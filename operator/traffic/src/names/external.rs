@@ -8,6 +8,10 @@ use std::{
 };
 
 use hanse_core::{id::WorkloadKey, traffic::Entry, workload::RoutePolicy};
+use hanse_operator_member::{
+    cluster::{CallError, Cluster, Failures, applying, bounded, optional},
+    uplink::Uplink,
+};
 use kube::{
     Api,
     api::{ApiResource, DynamicObject, GroupVersionKind, Patch},
@@ -20,10 +24,6 @@ use tokio::{
 use tracing::warn;
 
 use super::catalog::Catalog;
-use crate::{
-    cluster::{CallError, Cluster, Failures, applying, bounded, optional},
-    uplink::Uplink,
-};
 
 /// The least time between two writes of a zone.
 const PACE: Duration = Duration::from_secs(1);
@@ -96,7 +96,7 @@ impl Written {
 }
 
 /// Ends only with the catalog.
-pub(crate) async fn keep_dns_endpoints(
+pub async fn keep_dns_endpoints(
     cluster: &Cluster,
     uplink: &Uplink,
     mut catalogs: watch::Receiver<Arc<Catalog>>,

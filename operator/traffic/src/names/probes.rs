@@ -13,6 +13,7 @@ use hanse_core::{
     traffic::{Presence, Routed, is_public},
     workload::{Route, RouteProbe},
 };
+use hanse_operator_member::{environment::http_builder, settings::Settings};
 use parking_lot::Mutex;
 use reqwest::{StatusCode, header::HOST, redirect::Policy};
 use socket2::{Domain, Socket, Type};
@@ -22,8 +23,6 @@ use tokio::{
     time::{sleep, timeout},
 };
 use tracing::info;
-
-use crate::{environment::http_builder, settings::Settings};
 
 const PAUSE: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(2);

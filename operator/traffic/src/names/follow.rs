@@ -6,12 +6,17 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use hanse_core::{
     id::{FederationId, WorkloadKey},
     per_host::changed_keys,
     slice::Slice,
     statement::Statement,
     traffic::{Claim, Entry, Presence, Routed},
+};
+use hanse_operator_member::{
+    settings::Settings,
+    uplink::{Certificates, Uplink},
 };
 use imbl::OrdMap;
 use tokio::{
@@ -20,38 +25,37 @@ use tokio::{
 };
 
 use super::{catalog::Catalog, probes::Probes, verify::Check, zones::name_servers};
-use crate::{
-    settings::Settings,
-    uplink::{Certificates, Uplink},
-};
 
 /// The time between two looks at the hosts that run on without a leader.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Ends only with the uplink.
-pub(crate) async fn follow(
-    settings: &Settings,
-    uplink: &Uplink,
+#[must_use]
+pub fn follow<'a>(
+    settings: &'a Settings,
+    uplink: &'a Uplink,
     federation: FederationId,
-    published: &watch::Sender<Arc<Catalog>>,
-) {
-    let probes = Probes::new(settings);
-    let mut follower = Follower {
-        settings,
-        uplink,
-        federation,
-        probes: &probes,
-        catalog: Catalog::unloaded(settings.dns.zones.clone()),
-        told: OrdMap::new(),
-        believed: BTreeMap::new(),
-        doubted: BTreeMap::new(),
-        certificates: Certificates::new(uplink),
-        running_on: BTreeSet::new(),
-    };
-    tokio::select! {
-        () = follower.run(published) => {}
-        () = probes.run() => {}
-    }
+    published: &'a watch::Sender<Arc<Catalog>>,
+) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        let probes = Probes::new(settings);
+        let mut follower = Follower {
+            settings,
+            uplink,
+            federation,
+            probes: &probes,
+            catalog: Catalog::unloaded(settings.dns.zones.clone()),
+            told: OrdMap::new(),
+            believed: BTreeMap::new(),
+            doubted: BTreeMap::new(),
+            certificates: Certificates::new(uplink),
+            running_on: BTreeSet::new(),
+        };
+        tokio::select! {
+            () = follower.run(published) => {}
+            () = probes.run() => {}
+        }
+    })
 }
 
 struct Follower<'a> {

@@ -4,6 +4,11 @@ use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
 use hanse_core::{gateway::Table, workload::GATEWAY_LABEL};
 use hanse_crds::names;
+use hanse_operator_member::cluster::{
+    agenda::Agenda,
+    watched::{ObjectKey, Text, Watched},
+    watching,
+};
 use k8s_openapi::api::{
     core::v1::{ConfigMap, Pod, Service},
     discovery::v1::EndpointSlice,
@@ -13,11 +18,6 @@ use serde::{Deserialize, Deserializer};
 use tokio_util::sync::CancellationToken;
 
 use super::read_table;
-use crate::cluster::{
-    agenda::Agenda,
-    watched::{ObjectKey, Text, Watched},
-    watching,
-};
 
 /// The few fields of a pod that matter here. All pods of the cluster are held.
 #[derive(Debug, Clone, Deserialize, Resource)]
