@@ -100,6 +100,7 @@ struct Round<'a> {
 impl Host<'_> {
     /// Applies each object that differs from its record, watches the objects, and keeps the record for the next round.
     pub(super) async fn apply(&self, built: Built<'_>) -> Findings {
+        let workloads = self.stores.workloads;
         let timer = self.metrics.time();
         let Built {
             mut verified,
@@ -128,9 +129,7 @@ impl Host<'_> {
         self.stores.live.watch(inventory.kinds());
         self.stores.waits.set(key, &findings.waits_for);
         self.stores.inventories.put(key, inventory);
-        self.stores
-            .workloads
-            .update(key, |state| state.record = Some(record));
+        workloads.update(key, |state| state.record = Some(record));
         findings
     }
 }
@@ -324,9 +323,8 @@ impl Round<'_> {
 
     /// How a task has ended here, which the ledger may not know yet.
     fn end_of(&self, built: &BuiltObject) -> Option<End> {
-        self.stores
-            .live
-            .end(&built.id)
+        let live = self.stores.live;
+        live.end(&built.id)
             .filter(|(_, manifest)| Some(*manifest) == built.task)
             .map(|(end, _)| end)
     }

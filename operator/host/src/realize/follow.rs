@@ -37,25 +37,20 @@ impl Triggers<'_> {
 
     /// Marks all guests at the start, when a policy changes, and when this member is revoked or attached again.
     pub(super) async fn follow_guests(&self, agenda: &Agenda<WorkloadKey>) {
-        let (mut hosting, mut standing) = (
-            self.stores.terms.hosting.clone(),
-            self.stores.uplink.standing(),
-        );
+        let cluster = self.stores.cluster;
+        let (terms, ledger) = (self.stores.terms, self.stores.ledger);
+        let (mut hosting, mut standing) = (terms.hosting.clone(), self.stores.uplink.standing());
         loop {
             hosting.mark_unchanged();
             let revoked = standing.borrow().revoked;
             let mut keys: Vec<_> = self.stores.inventories.lock().keys().cloned().collect();
             keys.extend(
-                self.stores
-                    .ledger
+                ledger
                     .slice()
                     .iter()
                     .flat_map(|slice| slice.placements.keys().cloned()),
             );
-            agenda.mark_all(
-                keys.into_iter()
-                    .filter(|key| key.owner != self.stores.cluster.owner),
-            );
+            agenda.mark_all(keys.into_iter().filter(|key| key.owner != cluster.owner));
             let is_open = tokio::select! {
                 biased;
                 changed = hosting.changed() => changed.is_ok(),
@@ -98,10 +93,8 @@ impl Triggers<'_> {
 
     /// Marks all placements when the terms of this cluster change.
     pub(super) async fn follow_terms(&self, agenda: &Agenda<WorkloadKey>) {
-        let (mut grants, mut attributes) = (
-            self.stores.terms.grants.clone(),
-            self.stores.terms.attributes.clone(),
-        );
+        let (terms, workloads) = (self.stores.terms, self.stores.workloads);
+        let (mut grants, mut attributes) = (terms.grants.clone(), terms.attributes.clone());
         loop {
             let changed = tokio::select! {
                 changed = grants.changed() => changed,
@@ -110,9 +103,7 @@ impl Triggers<'_> {
             if changed.is_err() {
                 return;
             }
-            self.stores
-                .workloads
-                .for_each(|_, state| state.record = None);
+            workloads.for_each(|_, state| state.record = None);
             agenda.mark_all(
                 self.stores
                     .ledger

@@ -41,16 +41,15 @@ impl Gates<'_> {
     }
 
     async fn check(&self, key: &WorkloadKey) -> Next {
+        let workloads = self.stores.workloads;
         let began = Instant::now();
         let slice = self.stores.ledger.slice();
         let is_placed = slice.is_some_and(|slice| slice.placements.contains_key(key));
-        let Some(order) = self.stores.workloads.with_test(key, |test| test.order) else {
+        let Some(order) = workloads.with_test(key, |test| test.order) else {
             return Next::Done;
         };
         if !is_placed {
-            self.stores
-                .workloads
-                .with(key, |state| state.revision.as_mut()?.test.take());
+            workloads.with(key, |state| state.revision.as_mut()?.test.take());
             return Next::Done;
         }
         if let Some(reading) = self.read(key).await {

@@ -32,9 +32,8 @@ impl Inputs<'_> {
         key: &'a WorkloadKey,
         placement: &'a AssignedPlacement,
     ) -> Option<Dereferenced<'a>> {
-        let knows_author = self
-            .stores
-            .authors
+        let authors = self.stores.authors;
+        let knows_author = authors
             .accept(slice, key, &placement.home, &placement.proof)
             .await?;
         let (mut values, mut data_password) = (None, String::new());
@@ -104,10 +103,8 @@ impl Inputs<'_> {
         key: &WorkloadKey,
         epoch: Epoch,
     ) -> bool {
-        let applied = self
-            .stores
-            .inventories
-            .read(key, |inventory| inventory.epoch_in(&slice.federation.id));
+        let inventories = self.stores.inventories;
+        let applied = inventories.read(key, |inventory| inventory.epoch_in(&slice.federation.id));
         if applied <= Some(epoch) || !self.stores.uplink.is_strict() {
             return true;
         }
@@ -118,7 +115,7 @@ impl Inputs<'_> {
         };
         let certified = self.stores.uplink.certify(statement).await;
         if certified.is_ok()
-            && let Some(inventory) = self.stores.inventories.lock().get_mut(key)
+            && let Some(inventory) = inventories.lock().get_mut(key)
         {
             inventory.epoch = epoch;
         }

@@ -76,6 +76,7 @@ impl Inspector<'_> {
 
     /// The request, if a current member of the workload's owner signed it for this host, and the grants allow it.
     async fn authorize(&self, signed: &SignedRequest) -> Result<Request, Denial> {
+        let (authors, terms) = (self.stores.authors, self.stores.terms);
         let starting = || Denial::Unavailable("its operator is starting".into());
         let slice = self.stores.ledger.slice().ok_or_else(starting)?;
         let request = signed.verify(&slice.federation.id)?;
@@ -89,9 +90,7 @@ impl Inspector<'_> {
             ));
         }
         // The list of members is the leader's word.
-        if self
-            .stores
-            .authors
+        if authors
             .certify_key(&workload.owner, signed.key)
             .await
             .is_err()
@@ -103,13 +102,7 @@ impl Inspector<'_> {
         if workload.owner == self.stores.cluster.owner {
             return Ok(request);
         }
-        let hosting = self
-            .stores
-            .terms
-            .hosting
-            .borrow()
-            .clone()
-            .ok_or_else(starting)?;
+        let hosting = terms.hosting.borrow().clone().ok_or_else(starting)?;
         let needed = match request.query {
             Query::Pods | Query::Events => Visibility::Pods,
             Query::Logs(_) => Visibility::Logs,
@@ -142,17 +135,13 @@ impl Inspector<'_> {
     }
 
     async fn read(&self, request: &Request) -> Result<Response, CallError> {
-        let objects = self
-            .stores
-            .inventories
-            .live_objects(&request.workload, self.stores.live);
+        let (inventories, cluster) = (self.stores.inventories, self.stores.cluster);
+        let objects = inventories.live_objects(&request.workload, self.stores.live);
         let scope = Scope::read(self.stores.client, &objects).await?;
         Ok(match &request.query {
             Query::Pods => scope.pod_rows(),
             Query::Events => scope.events(self.stores.client).await?,
-            Query::Logs(query) => {
-                Response::Logs(logs::page(self.stores.cluster, &scope, query).await)
-            }
+            Query::Logs(query) => Response::Logs(logs::page(cluster, &scope, query).await),
         })
     }
 }

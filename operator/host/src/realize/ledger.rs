@@ -9,7 +9,7 @@ use std::{
 use hanse_core::{
     command::Command,
     id::{Epoch, WorkloadKey},
-    slice::Slice,
+    slice::{AssignedPlacement, Slice},
     workload::ManifestId,
 };
 use hanse_operator_member::{cluster::agenda::Next, uplink::Uplink};
@@ -31,6 +31,10 @@ pub(super) struct Ledger<'a> {
 impl Ledger<'_> {
     pub(super) fn slice(self) -> Option<Arc<Slice>> {
         self.uplink.slice().borrow().clone()
+    }
+
+    pub(super) fn placement(self, key: &WorkloadKey) -> Option<Arc<AssignedPlacement>> {
+        self.slice()?.placements.get(key).cloned()
     }
 
     /// Whether the workloads that stop with this member's lease may run. A new process inherits the lease of its predecessor on this

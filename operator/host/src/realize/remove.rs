@@ -114,12 +114,9 @@ impl Remover<'_> {
     /// A move that keeps the claims is the leader's to decide. A deletion, and the loss of a claim, follow from commands of the owner, so
     /// most voters have to confirm them.
     async fn may_remove(&self, key: &WorkloadKey, removal: Removal) -> bool {
+        let workloads = self.stores.workloads;
         if removal.keep == Keep::Volumes && !removal.deleted
-            || self
-                .stores
-                .workloads
-                .with(key, |state| state.certified_removal)
-                == Some(removal)
+            || workloads.with(key, |state| state.certified_removal) == Some(removal)
         {
             return true;
         }
@@ -141,9 +138,8 @@ impl Remover<'_> {
     }
 
     fn note_certified(&self, key: &WorkloadKey, removal: Removal) {
-        self.stores
-            .workloads
-            .update(key, |state| state.certified_removal = Some(removal));
+        let workloads = self.stores.workloads;
+        workloads.update(key, |state| state.certified_removal = Some(removal));
     }
 
     fn knows_deletions(&self) -> bool {
@@ -155,6 +151,7 @@ impl Remover<'_> {
 
     /// Tells the ledger of the tasks that completed here before a move, so that the next host does not run them again.
     async fn confirm_completed(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
+        let ledger = self.stores.ledger;
         let completed =
             inventory
                 .objects
@@ -166,9 +163,7 @@ impl Remover<'_> {
         let objects: BTreeMap<_, _> = completed.collect();
         objects.is_empty()
             || !self.knows_deletions()
-            || self
-                .stores
-                .ledger
+            || ledger
                 .confirm(Command::Complete {
                     workload: key.clone(),
                     objects,

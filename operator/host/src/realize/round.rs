@@ -250,11 +250,9 @@ impl Rounds<'_> {
         key: &'p WorkloadKey,
         placement: &'p AssignedPlacement,
     ) -> Result<Verified<'p>, Next> {
+        let inventories = self.stores.inventories;
         // The stopper is stopping the workload beside this round, whatever else is wrong with it.
-        let runs_single = self
-            .stores
-            .inventories
-            .has(key, Inventory::stops_with_lease);
+        let runs_single = inventories.has(key, Inventory::stops_with_lease);
         if runs_single && !self.stores.ledger.holds_lease() {
             return Err(self.await_lease(key, placement));
         }

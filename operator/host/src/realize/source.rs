@@ -152,6 +152,7 @@ impl Sources<'_> {
         observed: &Observed,
         built: &mut Built<'_>,
     ) -> Result<Option<String>, CallError> {
+        let objects = self.stores.objects;
         let namespace = &observed.namespace;
         if !allows_sources(self.stores.client, namespace).await? {
             return Ok(Some(format!(
@@ -169,12 +170,7 @@ impl Sources<'_> {
         let Some(holder) = self.holder(key, observed) else {
             return Ok(None);
         };
-        bind(
-            &self.stores.objects.bindings,
-            self.stores.cluster,
-            namespace,
-        )
-        .await?;
+        bind(&objects.bindings, self.stores.cluster, namespace).await?;
         self.place_mover(&holder, built).await?;
         if observed.runs {
             holder.test().await
@@ -189,6 +185,7 @@ impl Sources<'_> {
         id: &ObjectId,
         version: &str,
     ) -> Result<(), CallError> {
+        let live = self.stores.live;
         let Some(found) = self.stores.objects.get(id, version).await? else {
             return Ok(());
         };
@@ -203,9 +200,7 @@ impl Sources<'_> {
                 return Err(CallError::Refused { code: 409, message });
             }
         }
-        self.stores
-            .live
-            .put(id, key, &light(typed(&id.group_kind(), version, &found)));
+        live.put(id, key, &light(typed(&id.group_kind(), version, &found)));
         Ok(())
     }
 

@@ -82,10 +82,9 @@ impl Reporter<'_> {
 
     /// Reports a refusal, and the notice of a guest.
     pub(super) fn refused(&self, key: &WorkloadKey, placement: &AssignedPlacement, why: &str) {
+        let inventories = self.stores.inventories;
         self.stores.workloads.learn_copy(key, None);
-        let stay = self
-            .stores
-            .inventories
+        let stay = inventories
             .read(key, |inventory| inventory.stay)
             .unwrap_or_default();
         self.publish(
@@ -110,26 +109,20 @@ impl Reporter<'_> {
 
     /// Builds the report, and sends it if it has changed. A failure is logged once, not with each attempt.
     fn publish(&self, key: &WorkloadKey, health: PlacementReport, outcome: Outcome<'_>) {
+        let cluster = self.stores.cluster;
         let is_ready = health.phase == PlacementPhase::Ready
             && matches!(&outcome, Outcome::Applied { findings, .. } if findings.is_empty());
         let (rollout, is_withdrawn) = self.note_revision(key, is_ready);
         let surroundings = Surroundings {
             rollout,
             is_withdrawn,
-            unreachable: self.stores.cluster.unreachable.borrow().get(key).cloned(),
+            unreachable: cluster.unreachable.borrow().get(key).cloned(),
             unwritable: self.stores.workloads.why_unwritable(key, health.epoch),
             copy: self.stores.workloads.copy_report(key, health.epoch),
             host_names: self.host_names(key),
         };
         let mut report = report::build(key, health, outcome, surroundings);
-        report.uncaptured = self
-            .stores
-            .cluster
-            .uncaptured
-            .borrow()
-            .get(key)
-            .cloned()
-            .map(Box::new);
+        report.uncaptured = cluster.uncaptured.borrow().get(key).cloned().map(Box::new);
         let mut reports = self.reports.lock();
         let before = reports.placements.get(key);
         report.is_failing |= before.is_some_and(|before| report::has_degraded(before, &report));
@@ -180,26 +173,20 @@ impl Reporter<'_> {
     }
 
     pub(super) fn challenges(&self, key: &WorkloadKey) -> Challenges {
-        self.stores
-            .workloads
-            .challenges(key, self.stores.live, self.stores.cluster.clock.now_ms())
+        let workloads = self.stores.workloads;
+        workloads.challenges(key, self.stores.live, self.stores.cluster.clock.now_ms())
     }
 
     fn host_names(&self, key: &WorkloadKey) -> Option<HostNames> {
-        let targets = self.stores.workloads.targets(
-            key,
-            self.stores.live,
-            &self.stores.cluster.public_addresses,
-        )?;
+        let cluster = self.stores.cluster;
+        let (workloads, live) = (self.stores.workloads, self.stores.live);
+        let targets = workloads.targets(key, live, &cluster.public_addresses)?;
         let challenges = self.challenges(key);
         if targets.is_empty() && challenges.is_empty() {
             return None;
         }
         let slice = self.stores.ledger.slice()?;
-        let own_key = slice
-            .members
-            .get(&self.stores.cluster.member)
-            .map(|row| row.key);
+        let own_key = slice.members.get(&cluster.member).map(|row| row.key);
         let ring = self.stores.uplink.ring();
         let signer = ring.known(|public| own_key == Some(*public)).clone();
         Some(HostNames {
@@ -235,6 +222,7 @@ impl Reporter<'_> {
         slice: &Slice,
         keys: impl Iterator<Item = &'k WorkloadKey>,
     ) {
+        let (cluster, live) = (self.stores.cluster, self.stores.live);
         let is_here = |key: &WorkloadKey| {
             slice.placements.contains_key(key) || slice.removals.contains_key(key)
         };
@@ -243,15 +231,10 @@ impl Reporter<'_> {
         for key in keys.filter(|key| !is_here(key)) {
             reports.placements.remove(key);
             self.stores.workloads.forget(key);
-            self.stores
-                .cluster
-                .withdrawn
-                .send_if_modified(|all| all.remove(key));
+            cluster.withdrawn.send_if_modified(|all| all.remove(key));
         }
         if reports.placements.len() != before {
-            self.stores
-                .live
-                .forget_gone(|key| slice.placements.contains_key(key));
+            live.forget_gone(|key| slice.placements.contains_key(key));
             self.stores.uplink.report(reports.clone());
         }
     }

@@ -138,14 +138,10 @@ impl Tenures<'_> {
         key: &WorkloadKey,
         epoch: Epoch,
     ) -> Result<Roll, CallError> {
+        let (objects, uplink) = (self.stores.objects, self.stores.uplink);
         let namespace = self.permit(key).and_then(|permit| permit.fenced_in);
         let pods = match namespace {
-            Some(namespace) => {
-                self.stores
-                    .objects
-                    .pods(&namespace, &ListParams::default())
-                    .await?
-            }
+            Some(namespace) => objects.pods(&namespace, &ListParams::default()).await?,
             None => Vec::new(),
         };
         let fences: Vec<_> = pods
@@ -160,12 +156,7 @@ impl Tenures<'_> {
             .flat_map(|pod| running_fences(pod, key))
             .flatten()
             .collect();
-        let (waited, is_complete) = self
-            .stores
-            .uplink
-            .permits()
-            .fences
-            .call_roll(key, epoch, named);
+        let (waited, is_complete) = uplink.permits().fences.call_roll(key, epoch, named);
         Ok(Roll {
             waited,
             running: fences.len(),

@@ -43,15 +43,12 @@ impl Trials<'_> {
 
     /// The error says why this host would refuse the whole workload.
     async fn try_out(&self, trial: &Trial) -> Result<Tried, String> {
+        let ledger = self.stores.ledger;
         let Trial {
             workload,
             placement,
         } = trial;
-        let slice = self
-            .stores
-            .ledger
-            .slice()
-            .ok_or("it has not joined a federation yet")?;
+        let slice = ledger.slice().ok_or("it has not joined a federation yet")?;
         let dereferenced = self.inputs.dereference(&slice, workload, placement).await;
         let dereferenced = dereferenced
             .ok_or("it has not read its own policies yet, or cannot verify your cluster yet")?;

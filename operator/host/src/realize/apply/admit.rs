@@ -224,6 +224,7 @@ impl Round<'_> {
     /// Writes the inventory, then makes the namespace, so that the inventory always names a namespace made for a guest. No
     /// namespace is removed meanwhile.
     async fn prepare(&mut self) -> Result<(), (String, CallError)> {
+        let cluster = self.stores.cluster;
         let namespaces = self.host.namespaces;
         let _kept = namespaces.keep().await;
         let client = self.stores.client;
@@ -236,12 +237,7 @@ impl Round<'_> {
         }
         self.write_inventory().await?;
         namespaces
-            .make(
-                self.stores.cluster,
-                self.verified,
-                ours,
-                self.guest_has_fences(),
-            )
+            .make(cluster, self.verified, ours, self.guest_has_fences())
             .await
             .map_err(|error| (subject(), error))
     }

@@ -36,6 +36,7 @@ impl Round<'_> {
     }
 
     async fn set_count(&self, built: &BuiltObject) -> Result<(), CallError> {
+        let objects = self.stores.objects;
         let Some(count) = &built.count else {
             return Ok(());
         };
@@ -59,20 +60,16 @@ impl Round<'_> {
         {
             return Ok(());
         }
-        self.stores
-            .objects
-            .scale(&built.id, &built.version, count)
-            .await
+        objects.scale(&built.id, &built.version, count).await
     }
 
     fn is_autoscaled(&self, built: &BuiltObject, live: &Value) -> bool {
+        let autoscalers = self.stores.autoscalers;
         built.count.as_ref().is_some_and(|count| {
             let is_stopped = count.path.of(live).is_some_and(|found| *found == 0)
                 && scaled_by(live, &count.path).is_none();
             (built.autoscaled && !is_stopped)
-                || self
-                    .stores
-                    .autoscalers
+                || autoscalers
                     .manager_of(&built.id, live, &count.path)
                     .is_some()
         })

@@ -30,16 +30,14 @@ const MOST_SHOWN: usize = 128 * 1024;
 impl Host<'_> {
     /// The effect of applying `built` on each object. The error says why the workload's namespace cannot be used.
     pub(crate) async fn dry_run(&self, built: Built<'_>) -> Result<Tried, String> {
+        let client = self.stores.client;
         let Built {
             mut verified,
             objects,
             done,
             ..
         } = built;
-        let usable = self
-            .namespaces
-            .check(self.stores.client, verified.consent())
-            .await;
+        let usable = self.namespaces.check(client, verified.consent()).await;
         usable.map_err(|error| format!("Namespace '{}': {error}", verified.consent().namespace))?;
         let inventory = verified.take_inventory();
         let mut removed = inventory.objects.clone();
@@ -132,6 +130,7 @@ impl Round<'_> {
 
     /// The effect on an object that the placement does not contain any more; `None` if the object is gone, or would stay.
     async fn removal(&self, id: &ObjectId, version: &str) -> Option<Effect> {
+        let ledger = self.stores.ledger;
         let (objects, key) = (self.stores.objects, self.key());
         let found = objects.get(id, version).await.ok()??;
         // An inventory also names objects that were never applied, and somebody else may have taken the name since.
@@ -141,11 +140,7 @@ impl Round<'_> {
         let is_used = matches!(users_of(objects, key, id, &found).await, Ok(Some(_)));
         if is_used
             || retention(&found, Departure::Pruned).is_some()
-            || !self
-                .stores
-                .ledger
-                .heirs(key, &[id.clone()].into())
-                .is_empty()
+            || !ledger.heirs(key, &[id.clone()].into()).is_empty()
         {
             return None;
         }

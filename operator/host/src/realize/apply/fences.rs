@@ -17,6 +17,7 @@ impl Round<'_> {
         &self,
         built: &mut BuiltObject,
     ) -> Result<(), CallError> {
+        let cluster = self.stores.cluster;
         let is_fenced = self.verified.fence().is_some() && built.stop.is_some();
         let has_pods = built.id.group_kind().pod_pointer().is_some();
         let may_have_guard = has_pods && self.verified.spec().data.is_some();
@@ -29,11 +30,9 @@ impl Round<'_> {
         // Not from the watch: just after an upgrade that has listed nothing yet.
         let found = objects.get(&built.id, &built.version).await?;
         let live = serde_json::to_value(found).unwrap_or_default();
-        if let Some(kept) = with_running_database_fence(
-            &built.object,
-            &live,
-            self.stores.cluster.clock.now().0.as_second(),
-        ) {
+        if let Some(kept) =
+            with_running_database_fence(&built.object, &live, cluster.clock.now().0.as_second())
+        {
             built.object = kept;
         }
         let guarded = with_running_guard(&built.object, &live);

@@ -45,6 +45,7 @@ impl Round<'_> {
 
     /// Returns whether `built` is a job that must not be applied now. Prepares the queue of a job that is about to be created.
     pub(super) async fn holds_job_back(&mut self, built: &BuiltObject) -> Result<bool, CallError> {
+        let objects = self.stores.objects;
         let BuiltObject { id, version, .. } = built;
         if !id.group_kind().is_any_job() {
             return Ok(false);
@@ -57,9 +58,7 @@ impl Round<'_> {
         // The watch has listed nothing just after a start of the operator.
         let found = match self.stores.live.get(id) {
             Some(live) => Some(live),
-            None => self
-                .stores
-                .objects
+            None => objects
                 .get(id, version)
                 .await?
                 .map(|found| typed(&id.group_kind(), version, &found)),

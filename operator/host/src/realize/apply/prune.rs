@@ -139,6 +139,7 @@ impl Round<'_> {
 
     /// The event that a leftover waits for; `None` if it can go.
     async fn why_needed(&self, id: &ObjectId, unready: Option<&str>) -> Option<String> {
+        let objects = self.stores.objects;
         let live = self.stores.live.get(id);
         let runs = self.inventory.objects.get(id)?.stop.is_some() || id.group_kind().has_pods();
         let used: BTreeSet<_> = self
@@ -174,12 +175,7 @@ impl Round<'_> {
         {
             return unready.map(str::to_owned);
         }
-        match self
-            .stores
-            .pods
-            .of(&self.stores.objects.client, &id.namespace)
-            .await
-        {
+        match self.stores.pods.of(&objects.client, &id.namespace).await {
             Some(pods) => pods
                 .user_of(&id.manifest())
                 .map(|pod| format!("pod '{pod}' has ended")),

@@ -6,21 +6,20 @@ use crate::realize::{build::Built, objects::live::Live, state::copy::Target};
 impl Copies<'_> {
     /// Leaves the barrier of the former role in `built`, or has the round remove it. `target` records which of the two.
     pub(crate) fn keep_barrier(&self, built: &mut Built<'_>, live: &Live, target: &mut Target) {
+        let workloads = self.stores.workloads;
         if target.probe.writable.is_none() {
             return;
         }
         let key = built.verified.key();
-        let has_taken_role = self
-            .stores
-            .workloads
-            .with_copy(key, target.epoch, |watched| Some(watched.has_taken_role));
+        let has_taken_role =
+            workloads.with_copy(key, target.epoch, |watched| Some(watched.has_taken_role));
         for wanted in &mut built.objects {
             let found = live.get(&wanted.id).unwrap_or_default();
             let Some(kept) = target.role.with_former_barrier(&wanted.object, &found) else {
                 continue;
             };
             if has_taken_role == Some(true) {
-                self.stores.workloads.with(key, |state| {
+                workloads.with(key, |state| {
                     state.record.as_mut()?.objects.remove(&wanted.id)
                 });
             } else {

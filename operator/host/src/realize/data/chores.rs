@@ -18,12 +18,10 @@ const CHORES_AT_ONCE: usize = 16;
 impl Copies<'_> {
     /// Works until `stop`.
     pub(crate) async fn do_chores(&self, stop: &CancellationToken) {
+        let workloads = self.stores.workloads;
         let http = &LazyLock::new(pod_client);
         let step = |key: WorkloadKey| async move {
-            let chore = self
-                .stores
-                .workloads
-                .with_chore(&key, |progress| Some(progress.chore.clone()));
+            let chore = workloads.with_chore(&key, |progress| Some(progress.chore.clone()));
             match chore {
                 Some(Chore::Snapshots(chore)) => match &**http {
                     Some(http) => Box::pin(self.take_snapshots(http, &key, &chore)).await,

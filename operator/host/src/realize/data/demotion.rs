@@ -21,6 +21,7 @@ impl Copies<'_> {
     }
 
     async fn takes_writes(&self, key: &WorkloadKey) -> Result<bool, CallError> {
+        let objects = self.stores.objects;
         let Some(inventory) = self.stores.inventories.get(key) else {
             return Ok(false);
         };
@@ -30,17 +31,13 @@ impl Copies<'_> {
             return Ok(true);
         }
         for (id, entry, _) in inventory.to_stop() {
-            let Some(object) = self.stores.objects.get(id, &entry.version).await? else {
+            let Some(object) = objects.get(id, &entry.version).await? else {
                 continue;
             };
             // A controller that has not seen the stop may be about to create a pod.
             let observed = object.data["status"]["observedGeneration"].as_i64();
             let is_unseen = observed.is_some() && observed < object.metadata.generation;
-            if ends(self.stores.objects, id, entry, &object)
-                .await?
-                .is_some()
-                || is_unseen
-            {
+            if ends(objects, id, entry, &object).await?.is_some() || is_unseen {
                 return Ok(true);
             }
         }

@@ -23,27 +23,20 @@ const PERIOD: Duration = Duration::from_mins(1);
 impl Copies<'_> {
     /// Scales the mover in `built` to zero while it is to be away.
     pub(crate) async fn free_the_node(&self, built: &mut Built<'_>) {
+        let (workloads, objects) = (self.stores.workloads, self.stores.objects);
         let (verified, key) = (&built.verified, built.verified.key());
         let driver = verified.spec().data.as_ref().map(|data| data.driver);
         if driver != Some(DataDriver::Volumes) {
             return;
         }
-        let is_unready = self
-            .stores
-            .workloads
-            .with(key, |state| state.unready_since)
-            .is_some();
+        let is_unready = workloads.with(key, |state| state.unready_since).is_some();
         let mut waits = false;
         if is_unready && verified.placement().role == Some(Role::Primary) {
             let which = ListParams::default().labels(&format!("{DATA_NODE_LABEL}={}", key.id()));
-            let pods = self
-                .stores
-                .objects
-                .pods(&verified.consent().namespace, &which)
-                .await;
+            let pods = objects.pods(&verified.consent().namespace, &which).await;
             waits = pods.is_ok_and(|pods| waits_for_a_node(&pods));
         }
-        let is_away = self.stores.workloads.update(key, |state| {
+        let is_away = workloads.update(key, |state| {
             let before = state.unschedulable;
             let since = before.map_or_else(Instant::now, |wait| wait.since);
             let is_away = waits && since.elapsed().as_secs() % PERIOD.as_secs() < AWAY.as_secs();

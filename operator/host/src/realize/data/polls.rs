@@ -112,17 +112,15 @@ impl Copies<'_> {
     }
 
     async fn poll(&self, http: &reqwest::Client, poll: Poll) {
+        let workloads = self.stores.workloads;
         let polled = Polled {
             began: Instant::now(),
             began_ms: self.stores.cluster.clock.now_ms(),
             answer: self.ask_pod(http, &poll).await,
         };
-        let needs_round =
-            self.stores
-                .workloads
-                .with_copy(&poll.key, poll.target.epoch, |watched| {
-                    Some(watched.note(polled))
-                });
+        let needs_round = workloads.with_copy(&poll.key, poll.target.epoch, |watched| {
+            Some(watched.note(polled))
+        });
         if needs_round == Some(true) {
             self.stores.agenda.mark(poll.key);
         }

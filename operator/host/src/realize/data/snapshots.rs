@@ -48,10 +48,8 @@ impl Copies<'_> {
         key: &WorkloadKey,
         chore: &Snapshots,
     ) -> Next {
-        let known = self
-            .stores
-            .workloads
-            .with_chore(key, |progress| progress.mover.take());
+        let workloads = self.stores.workloads;
+        let known = workloads.with_chore(key, |progress| progress.mover.take());
         let mover = match known {
             Some(mover) => Some(mover),
             None => self.find_mover(key, chore).await,
@@ -62,21 +60,15 @@ impl Copies<'_> {
                 .await
                 .is_some()
         {
-            self.stores
-                .workloads
-                .with_chore(key, |progress| progress.mover.replace(mover));
+            workloads.with_chore(key, |progress| progress.mover.replace(mover));
         }
         Next::After(LOOK_EVERY)
     }
 
     async fn find_mover(&self, key: &WorkloadKey, chore: &Snapshots) -> Option<Mover> {
+        let objects = self.stores.objects;
         let which = running(&format!("{DATA_LABEL}={}", key.id()));
-        let pods = self
-            .stores
-            .objects
-            .pods(&chore.namespace, &which)
-            .await
-            .ok()?;
+        let pods = objects.pods(&chore.namespace, &which).await.ok()?;
         pods.iter().find_map(|pod| {
             let metadata = &pod["metadata"];
             Some(Mover {

@@ -12,24 +12,20 @@ impl Copies<'_> {
         key: &WorkloadKey,
         epoch: Epoch,
     ) -> Result<(), CallError> {
-        let is_stored = self
-            .stores
-            .inventories
-            .has(key, |known| known.worked == Some(epoch));
+        let inventories = self.stores.inventories;
+        let is_stored = inventories.has(key, |known| known.worked == Some(epoch));
         let has_worked = self.stores.workloads.with_copy(key, epoch, |watched| {
             watched.start.has_worked |= is_stored;
             Some(watched.start.has_worked)
         });
-        let known = self
-            .stores
-            .inventories
+        let known = inventories
             .lock()
             .get(key)
             .filter(|_| has_worked == Some(true) && !is_stored)
             .cloned();
         if let Some(mut known) = known {
             known.worked = Some(epoch);
-            self.stores.inventories.store(key, known).await?;
+            inventories.store(key, known).await?;
         }
         Ok(())
     }

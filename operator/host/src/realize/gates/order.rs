@@ -56,15 +56,14 @@ impl Gates<'_> {
 
     /// Takes over the revision that a round is about to apply, and begins or ends its test.
     pub(crate) async fn learn(&self, verified: &Verified<'_>) {
+        let workloads = self.stores.workloads;
         let (key, spec) = (verified.key(), verified.spec());
         let Some(rules) = spec.rollout.as_deref() else {
-            self.stores
-                .workloads
-                .with(key, |state| state.revision.take());
+            workloads.with(key, |state| state.revision.take());
             return;
         };
         self.follow_order(key, verified.placement(), rules);
-        self.stores.workloads.update(key, |state| {
+        workloads.update(key, |state| {
             let revision = state.revision.get_or_insert_default();
             revision.applied = spec.revision();
             if let Some(test) = &mut revision.test {
@@ -74,32 +73,24 @@ impl Gates<'_> {
                 revision.is_withdrawn |= test.soak.failure().is_some() && !revision.is_ready;
             }
         });
-        if self
-            .stores
-            .workloads
-            .with_test(key, |test| test.old_pods.is_none())
-            == Some(true)
-        {
+        if workloads.with_test(key, |test| test.old_pods.is_none()) == Some(true) {
             let objects = self.stores.inventories.live_objects(key, self.stores.live);
             // Without this list, the first check counts all pods as old.
             if let Ok(scope) = Scope::read(self.stores.client, &objects).await {
-                self.stores
-                    .workloads
-                    .with_test(key, |test| test.old_pods = Some(OldPods::of(&scope.pods)));
+                workloads.with_test(key, |test| test.old_pods = Some(OldPods::of(&scope.pods)));
             }
         }
     }
 
     /// Begins or ends the test of a placement that this host refuses, so that the refusal fails the revision at the deadline.
     pub(crate) fn learn_refused(&self, key: &WorkloadKey, placement: &AssignedPlacement) {
+        let workloads = self.stores.workloads;
         if placement.rollout.is_some()
             && let Ok(Command::PutWorkload { spec, .. }) = placement.proof.read()
             && let Some(rules) = &spec.rollout
         {
             self.follow_order(key, placement, rules);
-            self.stores
-                .workloads
-                .with_test(key, |test| test.is_verified = false);
+            workloads.with_test(key, |test| test.is_verified = false);
         }
     }
 

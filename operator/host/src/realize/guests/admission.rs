@@ -24,16 +24,11 @@ pub(crate) enum Unadmitted {
 impl Guests<'_> {
     /// Checks the limits and books the usage under a single lock, so that two rounds cannot both take the last namespace.
     pub(crate) fn admit(&self, verified: &mut Verified<'_>) -> Result<(), Unadmitted> {
+        let (terms, workloads) = (self.stores.terms, self.stores.workloads);
         if !verified.is_guest() {
             return Ok(());
         }
-        let hosting = self
-            .stores
-            .terms
-            .hosting
-            .borrow()
-            .clone()
-            .unwrap_or_default();
+        let hosting = terms.hosting.borrow().clone().unwrap_or_default();
         let is_revoked = self.stores.uplink.standing().borrow().revoked;
         let mut inventories = self.stores.inventories.lock();
         let before = inventories
@@ -55,25 +50,18 @@ impl Guests<'_> {
         verified.set_stay(stay);
         if before != Some(stay) {
             // A round without a record stores the inventory.
-            self.stores
-                .workloads
-                .with(verified.key(), |state| state.record.take());
+            workloads.with(verified.key(), |state| state.record.take());
         }
         Ok(())
     }
 
     /// Checks the limits for a trial, and books nothing.
     pub(crate) fn would_admit(&self, verified: &Verified<'_>) -> Result<(), Unadmitted> {
+        let terms = self.stores.terms;
         if !verified.is_guest() {
             return Ok(());
         }
-        let hosting = self
-            .stores
-            .terms
-            .hosting
-            .borrow()
-            .clone()
-            .unwrap_or_default();
+        let hosting = terms.hosting.borrow().clone().unwrap_or_default();
         check(&hosting, verified, &self.stores.inventories.lock()).map(drop)
     }
 }

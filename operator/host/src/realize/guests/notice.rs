@@ -81,24 +81,16 @@ impl Guests<'_> {
 
     /// Updates the record of a guest, and returns the notice that is in force.
     async fn review(&self, key: &WorkloadKey) -> Result<Option<Notice>, CallError> {
+        let inventories = self.stores.inventories;
         let Some((before, stay)) = self.stays(key) else {
             return Ok(None);
         };
         if stay != before {
             // Storing an inventory of an older format would skip the migration of its objects.
-            let placement = self
-                .stores
-                .ledger
-                .slice()
-                .and_then(|slice| slice.placements.get(key).cloned());
-            Box::pin(self.stores.inventories.migrate(key, placement.as_deref())).await?;
+            let placement = self.stores.ledger.placement(key);
+            Box::pin(inventories.migrate(key, placement.as_deref())).await?;
             if let Some(inventory) = self.running_guest(key) {
-                Box::pin(
-                    self.stores
-                        .inventories
-                        .store(key, Inventory { stay, ..inventory }),
-                )
-                .await?;
+                Box::pin(inventories.store(key, Inventory { stay, ..inventory })).await?;
             }
             if let Some(notice) = notice_message(stay) {
                 info!(workload = %key, notice, "started a guest's notice period");

@@ -74,11 +74,9 @@ impl Remover<'_> {
 
     /// Deletes the claims that earlier removals of the workload have kept.
     pub(super) async fn erase(&self, key: &WorkloadKey, removal: Removal) -> Next {
+        let cluster = self.stores.cluster;
         // The same rule in the ledger binds only an honest leader, and only these removals get a certificate.
-        if key.owner == self.stores.cluster.owner
-            || !removal.deleted
-            || !self.may_remove(key, removal).await
-        {
+        if key.owner == cluster.owner || !removal.deleted || !self.may_remove(key, removal).await {
             return Next::Retry;
         }
         if let Err(error) = claims::erase(self.stores.objects, key).await {

@@ -140,11 +140,7 @@ impl Stopper<'_> {
     }
 
     fn record(&self, key: &WorkloadKey, inventory: &Inventory) -> Stopped {
-        let placement = self
-            .stores
-            .ledger
-            .slice()
-            .and_then(|slice| slice.placements.get(key).cloned());
+        let placement = self.stores.ledger.placement(key);
         let scaled = inventory
             .to_stop()
             .filter(|(_, _, how)| *how == Stop::Scale);
@@ -170,9 +166,8 @@ impl Stopper<'_> {
     /// Starts a workload again that has kept its placement. A fault that did not keep it from running, such as a mover that cannot start,
     /// must not keep it stopped. After a failure, the round starts it.
     pub(crate) async fn undo(&self, key: &WorkloadKey, placement: &AssignedPlacement) {
-        let Some(stopped) = self
-            .stores
-            .ledger
+        let ledger = self.stores.ledger;
+        let Some(stopped) = ledger
             .holds_lease()
             .then(|| self.stops.lock().remove(key))
             .flatten()
@@ -181,7 +176,7 @@ impl Stopper<'_> {
         };
         let inventory = self.stores.inventories.get(key).unwrap_or_default();
         let is_same = stopped.placement == Some((placement.epoch, placement.generation))
-            && self.stores.ledger.still_hosts(key);
+            && ledger.still_hosts(key);
         if !is_same || inventory.permit.is_none() || inventory.stay.notice.is_some() {
             return;
         }
@@ -191,7 +186,7 @@ impl Stopper<'_> {
                 .live
                 .get(id)
                 .is_some_and(|live| is_stopped(&live, Stop::Scale, &count.path));
-            if is_stopped && self.stores.ledger.holds_lease() {
+            if is_stopped && ledger.holds_lease() {
                 _ = self.stores.objects.scale(id, version, count).await;
             }
         }

@@ -29,6 +29,7 @@ impl Reporter<'_> {
         placement: &AssignedPlacement,
         slow: &BTreeSet<ObjectId>,
     ) -> PlacementReport {
+        let workloads = self.stores.workloads;
         let ids = self.stores.inventories.marked(key).into_iter();
         let mut live: Vec<_> = ids
             .filter(|(id, _)| !placement.completed.contains_key(&id.manifest()))
@@ -68,12 +69,9 @@ impl Reporter<'_> {
             generation,
             &placement.share,
             &objects,
-            &self.stores.workloads.rules(key),
+            &workloads.rules(key),
         );
-        let left = self
-            .stores
-            .workloads
-            .with(key, |state| Some(state.record.as_ref()?.left.clone()));
+        let left = workloads.with(key, |state| Some(state.record.as_ref()?.left.clone()));
         if let (PlacementPhase::Ready, Some(left)) = (report.phase, left)
             && !left.is_empty()
         {

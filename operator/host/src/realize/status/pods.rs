@@ -29,22 +29,18 @@ pub(super) struct PodCheck {
 impl Reporter<'_> {
     /// Reads the pods of a workload that is not ready for longer than [`ASK_AFTER`].
     pub(super) async fn check_pods(&self, key: &WorkloadKey, is_ready: bool) -> PodCheck {
+        let workloads = self.stores.workloads;
         let unready = if is_ready {
             Vec::new()
         } else {
             self.unready(key)
         };
         if unready.is_empty() {
-            self.stores
-                .workloads
-                .with(key, |state| state.unready_since.take());
+            workloads.with(key, |state| state.unready_since.take());
             return PodCheck::default();
         }
         let now = Instant::now();
-        let since = self
-            .stores
-            .workloads
-            .update(key, |state| *state.unready_since.get_or_insert(now));
+        let since = workloads.update(key, |state| *state.unready_since.get_or_insert(now));
         let check = if now.duration_since(since) >= ASK_AFTER {
             self.ask_pods_of(&unready).await
         } else {
@@ -74,10 +70,8 @@ impl Reporter<'_> {
 
     /// The extra wait before pods are checked again, which bounds these rounds to 25 a second.
     pub(crate) fn crowding(&self) -> Duration {
-        let unready = self
-            .stores
-            .workloads
-            .count(|state| state.unready_since.is_some());
+        let workloads = self.stores.workloads;
+        let unready = workloads.count(|state| state.unready_since.is_some());
         Duration::from_millis(40 * unready as u64)
     }
 
@@ -97,13 +91,11 @@ impl Reporter<'_> {
 
     /// The condition of the pods of these objects, and the first reason that they give.
     async fn ask_pods_of(&self, objects: &[Value]) -> Option<PodCheck> {
+        let client = self.stores.client;
         let pods = self
             .stores
             .pods
-            .of(
-                self.stores.client,
-                objects.first()?["metadata"]["namespace"].as_str()?,
-            )
+            .of(client, objects.first()?["metadata"]["namespace"].as_str()?)
             .await?;
         let trouble = objects.iter().find_map(|object| {
             pods.trouble(
