@@ -7,7 +7,7 @@ use crate::{
     data::{Choice, DataDecision, Lineage, Orders},
     id::{Epoch, MemberName, WorkloadKey},
     level::Level,
-    workload::{DataDriver, Departure, WorkloadSpec},
+    workload::{DataDriver, DataRules, Departure, WorkloadSpec},
 };
 
 /// The time in which a choice may stop a running primary. The planner acts on it within a second, unless the chosen member has just
@@ -36,6 +36,10 @@ fn invalid<T>(reason: String) -> Result<T, Rejection> {
 }
 
 impl State {
+    pub(super) fn data_rules(&self, key: &WorkloadKey) -> Option<&DataRules> {
+        self.workloads.get(key)?.spec.data.as_deref()
+    }
+
     pub(crate) fn decide_data(
         &mut self,
         index: u64,
@@ -135,11 +139,8 @@ impl State {
                 "the operator of {member} cannot save its files: upgrade it"
             ));
         }
-        let rules = self
-            .workloads
-            .get(key)
-            .and_then(|row| row.spec.data.as_ref());
-        if rules.is_some_and(|rules| rules.saves_databases()) && !self.orders(key, &member).saves {
+        let rules = self.data_rules(key);
+        if rules.is_some_and(DataRules::saves_databases) && !self.orders(key, &member).saves {
             return self.order_to_save(index, key, member, epoch);
         }
         self.resync_safely(index, key, member.clone(), epoch)?;
@@ -232,10 +233,7 @@ impl State {
 
     /// Whether `data.acceptLoss` names the present loss of the source.
     pub(crate) fn field_accepts_loss(&self, key: &WorkloadKey) -> bool {
-        let rules = self
-            .workloads
-            .get(key)
-            .and_then(|row| row.spec.data.as_ref());
+        let rules = self.data_rules(key);
         let loss = self
             .lineage(key)
             .and_then(|lineage| self.loss_epoch(lineage));
@@ -289,10 +287,7 @@ impl State {
         if let Some(lineage) = self.lineage_mut(key) {
             lineage.consents.adopt = None;
         }
-        let rules = self
-            .workloads
-            .get(key)
-            .and_then(|row| row.spec.data.as_ref());
+        let rules = self.data_rules(key);
         let has_mover = rules.map(|rules| rules.driver) == Some(DataDriver::Volumes);
         let row = self.members.get(&member);
         if !has_mover || row.is_some_and(|row| row.level < Level::SAFE_DATA) {

@@ -257,10 +257,7 @@ impl State {
 
     /// Whether gateways keep calling a lost host: it may still serve, or its mover may show that it lives.
     pub(crate) fn stays_reachable(&self, key: &WorkloadKey, member: &MemberName) -> bool {
-        let data = self
-            .workloads
-            .get(key)
-            .and_then(|row| row.spec.data.as_ref());
+        let data = self.data_rules(key);
         let has_mover = data.is_some_and(|rules| rules.driver == DataDriver::Volumes);
         self.may_still_host(key, member) && (has_mover || self.is_patient(key, member))
     }

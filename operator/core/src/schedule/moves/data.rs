@@ -422,11 +422,8 @@ pub(crate) fn follower_rows(
 
 /// Whether the primary has created its job, which it does once its mover serves.
 fn awaits_job(context: &WorkloadContext<'_>, primary: &MemberName) -> bool {
-    let report = context
-        .view
-        .soft
-        .reports
-        .and_then(|reports| reports.get(context.key, primary));
+    let reports = context.view.soft.reports;
+    let report = reports.and_then(|reports| reports.get(context.key, primary));
     let epoch = context.placed.get(primary).map(|row| row.epoch);
     context.workload.spec.is_job()
         && report.is_some_and(|report| Some(report.epoch) == epoch && report.awaits_job())
@@ -434,11 +431,8 @@ fn awaits_job(context: &WorkloadContext<'_>, primary: &MemberName) -> bool {
 
 /// Whether a follower refuses the workload. A member that a job has left for lack of room keeps its copy.
 fn refuses_copy(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
-    let report = context
-        .view
-        .soft
-        .reports
-        .and_then(|reports| reports.get(context.key, name));
+    let reports = context.view.soft.reports;
+    let report = reports.and_then(|reports| reports.get(context.key, name));
     context.verdicts.refusing.contains_key(name)
         && (!context.workload.spec.is_job()
             || report.is_some_and(|report| report.phase == PlacementPhase::Refused))
