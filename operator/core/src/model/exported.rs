@@ -2,7 +2,10 @@
 
 use serde_json::{Map, Value};
 
-use crate::workload::{SERVER_ANNOTATIONS, SERVER_SET, is_in_every_namespace};
+use crate::{
+    model::fields::items,
+    workload::{SERVER_ANNOTATIONS, SERVER_SET, is_in_every_namespace},
+};
 
 /// What is set by an API server or a controller for one object in one cluster, by version and kind.
 const SET: [(&str, &str, &[&str]); 6] = [
@@ -82,10 +85,7 @@ pub fn maker(object: &Value) -> Option<String> {
 
 /// The names, without their ordinals, of the claims that a `StatefulSet` makes.
 pub fn claim_stems(set: &Value) -> impl Iterator<Item = String> {
-    let templates = set["spec"]["volumeClaimTemplates"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let templates = items(set, "/spec/volumeClaimTemplates");
     templates.filter_map(|it| {
         Some(format!(
             "{}-{}",
@@ -156,11 +156,7 @@ fn has_given_volume(claim: &Value) -> bool {
 pub fn kept(object: &Value) -> Vec<String> {
     const PORT: &str = "that port free";
     let spec = &object["spec"];
-    let mut node_ports = spec["ports"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .map(|port| &port["nodePort"]);
+    let mut node_ports = items(spec, "/ports").map(|port| &port["nodePort"]);
     let node_port = node_ports
         .find(|number| !is_empty(number))
         .unwrap_or(&Value::Null);

@@ -3,7 +3,10 @@
 use serde_json::Value;
 
 use super::KINDS;
-use crate::workload::{GroupKind, Source};
+use crate::{
+    model::fields::items,
+    workload::{GroupKind, Source},
+};
 
 /// The kinds that belong to a namespace or to a moment, even if a selector matches their objects.
 const INCIDENTAL: [&str; 7] = [
@@ -34,10 +37,7 @@ impl Source {
     #[must_use]
     pub fn leaves_behind(&self, object: &Value, namespace: &str) -> bool {
         if object["kind"] == "PersistentVolumeClaim" {
-            let mut owners = object["metadata"]["ownerReferences"]
-                .as_array()
-                .into_iter()
-                .flatten();
+            let mut owners = items(object, "/metadata/ownerReferences");
             return owners.any(|owner| {
                 owner["controller"] == true && GroupKind::of(owner).group.contains('.')
             });

@@ -8,6 +8,7 @@ use crate::{
     exported::{claim_stems, is_claim_of, leave_out, maker, remove_empty},
     health::{self, Health},
     json::Json,
+    model::fields::items,
     workload::{GroupKind, Manifest, ManifestId, Source, references},
 };
 
@@ -243,10 +244,7 @@ fn manifest_of(live: &Value) -> Value {
     let mut manifest = live.clone();
     leave_out(&mut manifest);
     // The API server adds the default class of its cluster to a claim, and that field then has no manager.
-    let mut managers = live["metadata"]["managedFields"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let mut managers = items(live, "/metadata/managedFields");
     let names_a_class =
         managers.any(|entry| !entry["fieldsV1"]["f:spec"]["f:storageClassName"].is_null());
     if let Some(spec) = manifest
