@@ -44,12 +44,7 @@ impl Triggers<'_> {
             hosting.mark_unchanged();
             let revoked = standing.borrow().revoked;
             let mut keys: Vec<_> = self.stores.inventories.lock().keys().cloned().collect();
-            keys.extend(
-                ledger
-                    .slice()
-                    .iter()
-                    .flat_map(|slice| slice.placements.keys().cloned()),
-            );
+            keys.extend(ledger.placed());
             agenda.mark_all(keys.into_iter().filter(|key| key.owner != cluster.owner));
             let is_open = tokio::select! {
                 biased;
@@ -104,13 +99,7 @@ impl Triggers<'_> {
                 return;
             }
             workloads.for_each(|_, state| state.record = None);
-            agenda.mark_all(
-                self.stores
-                    .ledger
-                    .slice()
-                    .iter()
-                    .flat_map(|slice| slice.placements.keys().cloned()),
-            );
+            agenda.mark_all(self.stores.ledger.placed());
         }
     }
 

@@ -33,6 +33,11 @@ impl Ledger<'_> {
         self.uplink.slice().borrow().clone()
     }
 
+    pub(super) fn placed(self) -> Vec<WorkloadKey> {
+        let keys = |slice: Arc<Slice>| slice.placements.keys().cloned().collect();
+        self.slice().map(keys).unwrap_or_default()
+    }
+
     pub(super) fn placement(self, key: &WorkloadKey) -> Option<Arc<AssignedPlacement>> {
         self.slice()?.placements.get(key).cloned()
     }
@@ -56,10 +61,7 @@ impl Ledger<'_> {
 
     /// For how much longer the pods of a workload may run on without the lease. Nothing starts without it.
     pub(super) fn permit_left(self, key: &WorkloadKey, inventory: &Inventory) -> Duration {
-        let terms = inventory
-            .permit
-            .as_ref()
-            .and_then(|permit| permit.terms.as_ref());
+        let terms = inventory.permit.as_ref().and_then(|it| it.terms.as_ref());
         terms
             .filter(|_| self.still_hosts(key))
             .map_or(Duration::ZERO, |(_, terms)| self.uplink.permit_left(terms))

@@ -78,11 +78,8 @@ impl Remover<'_> {
                 if self.hand_over(key, inventory).await.is_err() {
                     return Next::Retry;
                 }
-                self.reporter.removing(
-                    key,
-                    removal.epoch,
-                    format!("waits for workload '{}' of its bundle", other.name),
-                );
+                let pending = format!("waits for workload '{}' of its bundle", other.name);
+                self.reporter.removing(key, removal.epoch, pending);
                 return Next::After(LOOK_AGAIN);
             }
             if !removal.deleted && !self.confirm_completed(key, &inventory).await {
@@ -126,11 +123,8 @@ impl Remover<'_> {
             removal,
         };
         if let Err(why) = self.stores.uplink.certify(statement).await {
-            self.reporter.removing(
-                key,
-                removal.epoch,
-                format!("its objects stay until the removal is certified: {why}"),
-            );
+            let pending = format!("its objects stay until the removal is certified: {why}");
+            self.reporter.removing(key, removal.epoch, pending);
             return false;
         }
         self.note_certified(key, removal);

@@ -65,15 +65,12 @@ impl Reporter<'_> {
             },
         );
         let warnings = [self.old_claims(key), warnings].concat();
-        self.publish(
-            key,
-            health,
-            Outcome::Applied {
-                findings,
-                pod_trouble: pods.trouble,
-                warnings,
-            },
-        );
+        let outcome = Outcome::Applied {
+            findings,
+            pod_trouble: pods.trouble,
+            warnings,
+        };
+        self.publish(key, health, outcome);
         match findings.next(pods.is_due_again) {
             Next::After(wait) if pods.is_due_again => Next::After(wait + self.crowding()),
             next => next,
@@ -87,11 +84,8 @@ impl Reporter<'_> {
         let stay = inventories
             .read(key, |inventory| inventory.stay)
             .unwrap_or_default();
-        self.publish(
-            key,
-            self.assess(key, placement),
-            Outcome::Refused { why, stay },
-        );
+        let outcome = Outcome::Refused { why, stay };
+        self.publish(key, self.assess(key, placement), outcome);
     }
 
     pub(super) fn failed(&self, key: &WorkloadKey, placement: &AssignedPlacement, why: &str) {
@@ -209,7 +203,7 @@ impl Reporter<'_> {
 
     /// The phase of a placement; `None` until its newest decision is reported.
     pub(super) fn current_phase(&self, key: &WorkloadKey) -> Option<PlacementPhase> {
-        let placement = self.stores.ledger.slice()?.placements.get(key)?.clone();
+        let placement = self.stores.ledger.placement(key)?;
         let report = self.reports.lock().placements.get(key)?.clone();
         report
             .is_about(placement.epoch, placement.generation)

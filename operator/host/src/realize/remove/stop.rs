@@ -124,10 +124,7 @@ impl Stopper<'_> {
     }
 
     fn may_attach_first(&self, key: &WorkloadKey, inventory: &Inventory, began: Instant) -> bool {
-        let terms = inventory
-            .permit
-            .as_ref()
-            .and_then(|permit| permit.terms.as_ref());
+        let terms = inventory.permit.as_ref().and_then(|it| it.terms.as_ref());
         let Some(patience) = terms.and_then(|(_, terms)| terms.patience.limit()) else {
             return false;
         };

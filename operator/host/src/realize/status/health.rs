@@ -90,11 +90,8 @@ impl Reporter<'_> {
     }
 
     fn has_hold(&self, key: &WorkloadKey) -> bool {
-        let inventories = self.stores.inventories.lock();
-        let source = inventories
-            .get(key)
-            .and_then(|inventory| inventory.source.as_ref());
-        source.is_some_and(|source| source.hold.is_some())
+        let has_hold = |known: &Inventory| known.source.iter().any(|it| it.hold.is_some());
+        self.stores.inventories.has(key, has_hold)
     }
 
     /// Whether this member is the workload's source, and has no object with pods any more.

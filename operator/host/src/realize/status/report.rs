@@ -6,11 +6,12 @@ use hanse_core::{
     cause::{Cause, Wait},
     data::CopyReport,
     grant::{Notice, Stay},
-    health::bounded,
+    health::{self, Rules, bounded},
     id::{Epoch, FederationId, Generation, PrivateKey, WorkloadKey},
     rollout::RevisionReport,
     slice::{PlacementPhase, PlacementReport},
     traffic::{Challenges, Endpoint, SignedEndpoints},
+    workload::Share,
 };
 use k8s_openapi::jiff::Timestamp;
 
@@ -112,22 +113,11 @@ pub(super) fn has_degraded(before: &PlacementReport, report: &PlacementReport) -
 
 /// The `health` of a workload that is being removed. Its pods may still run, and none counts as ready.
 pub(super) fn of_removal(epoch: Epoch) -> PlacementReport {
+    let (share, rules) = (Share::default(), Rules::default());
     PlacementReport {
-        epoch,
-        generation: Generation(0),
         phase: PlacementPhase::Removing,
-        ready: 0,
         runs: true,
-        endpoints: None,
-        is_failing: false,
-        uncaptured: None,
-        causes: [].into(),
-        copy: None,
-        rollout: None,
-        rolls_out: false,
-        desired: None,
-        scaled_by: None,
-        message: String::new(),
+        ..health::report(epoch, Generation(0), &share, &[], &rules)
     }
 }
 
