@@ -1,4 +1,4 @@
-//! The import order of every crate. Sibling modules never import one another in a circle, at any depth, and the layers of the operator,
+//! The import order inside each crate. Sibling modules never import one another in a circle, at any depth, and the layers of the operator,
 //! of `core` and of the planner import only from earlier layers. A module and its own submodules may use each other.
 //! In the plugin only `main` imports `arguments`. In `realize` and `observe` the methods of a type stand in its module or below it.
 //!
@@ -106,8 +106,10 @@ impl Crate {
             .lines()
             .map(|it| it.split("//").next().unwrap())
             .collect();
-        // A hidden re-export keeps the path of an earlier release, and no module imports through it.
-        let text = lines.join("\n");
+        // A hidden re-export from elsewhere keeps the path of an earlier release, and no module imports through it.
+        let text = lines
+            .join("\n")
+            .replace("#[doc(hidden)]\npub use self::", "use self::");
         let mut parts = text.split("#[doc(hidden)]\npub use ");
         let first = parts.next().unwrap_or_default();
         let rest = parts.map(|part| part.split_once(';').map_or("", |(_, rest)| rest));

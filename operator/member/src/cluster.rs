@@ -41,26 +41,22 @@ pub mod watched;
 pub use access::Cluster;
 pub use active::Elector;
 pub use answers::{Answers, AnswersKept, answers};
-#[doc(hidden)]
-pub use backlog::Backlog;
 pub use call::{CALL_TIMEOUT, bounded};
-#[doc(hidden)]
-pub use call::{applying, creating, merging};
-#[doc(hidden)]
-pub use changes::changes;
 pub use client::connect;
-#[doc(hidden)]
-pub use client::watching;
 pub use error::CallError;
-#[doc(hidden)]
-pub use events::publish_event;
-#[doc(hidden)]
-pub use failures::Failures;
 pub use local::Local;
+
 #[doc(hidden)]
-pub use restart::restarting;
-#[doc(hidden)]
-pub use sources::allows_sources;
+pub use self::{
+    backlog::Backlog,
+    call::{applying, creating, merging},
+    changes::changes,
+    client::watching,
+    events::publish_event,
+    failures::Failures,
+    restart::restarting,
+    sources::allows_sources,
+};
 
 // The paths of earlier releases.
 #[doc(hidden)]

@@ -50,14 +50,8 @@ mod task;
 
 pub use attach::{LocalVoter, UplinkSettings};
 pub use calls::AskedTrial;
-#[doc(hidden)]
-pub use certificates::{Certificates, Confirmations};
 pub use certify::Uncertified;
-#[doc(hidden)]
-pub use failsafe::keep_promising;
 pub use feed::voters_of;
-#[doc(hidden)]
-pub use handle::{INSPECTIONS_AT_ONCE, LOOKUPS_AT_ONCE};
 pub use handle::{OwnCapacity, Uplink, UplinkGone, UplinkStanding};
 pub use leadership::Leadership;
 pub use metrics::{CommandOutcome, UplinkMetrics};
@@ -65,6 +59,12 @@ pub use proofs::Assurance;
 pub use remember::{kept_checkpoint, remember};
 pub use requests::AskError;
 pub use seats::PETITION_EVERY;
-#[doc(hidden)]
-pub use seats::keep_seats_certified;
 pub use task::start;
+
+#[doc(hidden)]
+pub use self::{
+    certificates::{Certificates, Confirmations},
+    failsafe::keep_promising,
+    handle::{INSPECTIONS_AT_ONCE, LOOKUPS_AT_ONCE},
+    seats::keep_seats_certified,
+};
