@@ -1326,6 +1326,9 @@ spec:
               data:
                 description: State of the primary and its data copies. Set only with `spec.data`.
                 properties:
+                  awaitsAcceptLoss:
+                    description: 'While the workload is not placed: whether it waits for `kubectl hanse accept-loss`.'
+                    type: boolean
                   consistency:
                     description: '`Transactional`: a copy is the database at one moment. `Paused` and `Snapshot`: a copy is the files at one moment. `Live`: files are read one by one while the application writes, except in the last copy of a planned move.'
                     maxLength: 32
