@@ -201,6 +201,8 @@ impl<'a> Views<'a> {
             tenants.insert(tenant);
             certificates.ask(row, missing);
         }
+        // A Service that moves to a new peer would have no target until that peer is certified.
+        tenants.retain(|tenant| !certificates.is_new(&Row::Peers(tenant.clone())));
         tenants
     }
 
