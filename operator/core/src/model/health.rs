@@ -98,10 +98,11 @@ pub fn assess(object: &Value) -> Health {
     unsettled(object).unwrap_or_else(|| kinds::assess(object))
 }
 
-/// The cause for which the rule of its kind finds `object` progressing.
+/// The cause for which the rule of its kind finds `object` progressing, unless the author's rules decide.
 #[must_use]
-pub fn cause_of_wait(object: &Value) -> Cause {
-    if unsettled(object).is_some() || !matches!(kinds::assess(object), Health::Progressing { .. }) {
+pub fn cause_of_wait(object: &Value, rules: &Rules) -> Cause {
+    let by_kind = kinds::assess(object);
+    if !matches!(by_kind, Health::Progressing { .. }) || rules.assess(object) != by_kind {
         Cause::Other
     } else if GroupKind::of(object).is_any_job() {
         jobs::cause(object)
@@ -247,7 +248,7 @@ pub fn report(
         if badness(phase) > badness(worst.0) {
             let ManifestId { group_kind, name } = id;
             worst = (phase, format!("{} '{name}' {message}", group_kind.kind));
-            cause = object.map(cause_of_wait).filter(|it| *it != Cause::Other);
+            cause = object.map(|object| cause_of_wait(object, rules));
         }
     }
     let (mut ready, mut desired, mut scaled_by) = (0_u32, 0_u32, None);
@@ -296,7 +297,7 @@ pub fn report(
         desired: scaled_by.is_some().then_some(desired),
         scaled_by,
         message: bounded(&worst.1),
-        causes: cause.into_iter().collect(),
+        causes: cause.into_iter().filter(|it| *it != Cause::Other).collect(),
     }
 }
 

@@ -453,7 +453,8 @@ impl Round<'_> {
             self.findings.waiting = objects.iter().find_map(|built| {
                 let message = format!("{} {}", built.id, self.why_awaited(built)?);
                 let live = self.stores.live.get(&built.id).unwrap_or_default();
-                Some(health::cause_of_wait(&live).with(message))
+                let rules = self.stores.workloads.rules(self.key());
+                Some(health::cause_of_wait(&live, &rules).with(message))
             });
         }
     }

@@ -183,6 +183,8 @@ mod tests {
             assert_eq!(assess(&job), Health::Ready);
             job["metadata"]["labels"][QUEUE_LABEL] = json!("gpus");
             assert_eq!(assess(&job), Health::progressing(QUEUED));
+            let rules = crate::health::Rules::default();
+            assert_eq!(crate::health::cause_of_wait(&job, &rules), Cause::Queued);
         }
     }
 
