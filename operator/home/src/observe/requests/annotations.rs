@@ -103,7 +103,7 @@ async fn round<H: Handler>(
     let Some(object) = object else {
         return Next::Done;
     };
-    let mut next = Next::Done;
+    let (mut open, mut failed) = (Next::Done, Next::Done);
     for request in requests {
         let verdict = match verdicts.remove(&request) {
             Some(Verdict::Open(due)) if due <= Instant::now() => {
@@ -114,21 +114,22 @@ async fn round<H: Handler>(
                 Ok(Some(_)) => handler.decide(&object, &request).await,
                 Ok(None) => continue,
                 Err(_) => {
-                    next = Next::Retry;
+                    failed = Next::Retry;
                     continue;
                 }
             },
         };
-        next = next.sooner(match &verdict {
-            Verdict::Open(due) => Next::After(due.duration_since(Instant::now())),
+        match &verdict {
+            Verdict::Open(due) => open = open.sooner(Next::After(*due - Instant::now())),
             Verdict::Final(outcome) => match answer(handler, key, &request, outcome).await {
                 Ok(()) => continue,
-                Err(_) => Next::Retry,
+                Err(_) => failed = Next::Retry,
             },
-        });
+        }
         verdicts.insert(request, verdict);
     }
-    next
+    // The growing wait after a failure must not slow the petitions of an open vote.
+    open.or(failed)
 }
 
 fn requests_in<H: Handler>(handler: &H, object: &H::Object) -> Vec<Request> {
