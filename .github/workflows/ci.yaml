@@ -34,6 +34,7 @@ jobs:
           echo "commands=$commands" >>"$GITHUB_OUTPUT"
 
   verify:
+    name: ${{ github.event_name == 'schedule' && matrix.command || 'verify' }}
     needs: list
     strategy:
       fail-fast: false
