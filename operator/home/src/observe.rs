@@ -131,21 +131,15 @@ pub fn run<'a>(
         };
         let definitions = Definitions::new(given.groups).with_owners(given.default_owners);
         let sealing = Sealing::new(cluster, uplink);
+        let readers = readers::keep(uplink, &sealing.circles, &problems.readers);
+        let usage = usage::run(cluster, uplink, terms.grants().subscribe());
         tokio::join!(
             Box::pin(sealing.shareable.keep(&cluster.client, stop)),
-            stop.run_until_cancelled(Box::pin(readers::keep(
-                uplink,
-                &sealing.circles,
-                &problems.readers
-            ))),
+            stop.run_until_cancelled(Box::pin(readers)),
             Box::pin(requests::run(cluster, uplink, local, problems, stop)),
             stop.run_until_cancelled(Box::pin(rejoins::run(uplink))),
             Box::pin(standards::run(cluster, uplink, stop)),
-            stop.run_until_cancelled(Box::pin(usage::run(
-                cluster,
-                uplink,
-                terms.grants().subscribe()
-            ))),
+            stop.run_until_cancelled(Box::pin(usage)),
             definitions.keep(&cluster.client, stop),
             Box::pin(workloads::run(
                 cluster,

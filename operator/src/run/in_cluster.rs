@@ -142,28 +142,21 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
     let webhook = url
         .and_then(|url| Webhook::new(url, key, clock))
         .map(|it| it.following(credentials.clone()));
+    let policy =
+        observe::member::apply_chart_policy(&cluster.client, settings.hosting_policy.as_ref());
+    let zones = names::publish_zones(uplink, &cluster, &settings.dns.zones);
+    let records = names::keep_dns_endpoints(&cluster, uplink, catalog.subscribe());
     // Each level of nested futures copies its children through its own stack frame, so the large futures are boxed.
     tokio::join!(
         Box::pin(local.keep(&cluster, stop)),
         stop.run_until_cancelled(Box::pin(keys.rotate(uplink, &local.federations))),
         observe::run(&cluster, uplink, &local, &sender, &problems, given, stop),
-        stop.run_until_cancelled(Box::pin(observe::member::apply_chart_policy(
-            &cluster.client,
-            settings.hosting_policy.as_ref()
-        ))),
+        stop.run_until_cancelled(Box::pin(policy)),
         observe::report_capacity(&cluster.client, uplink, settings.capacity, stop),
         realize::run(&cluster, uplink, &terms, membership, metrics, stop),
         report::run(&cluster, uplink, &reported, stop),
-        stop.run_until_cancelled(Box::pin(names::publish_zones(
-            uplink,
-            &cluster,
-            &settings.dns.zones
-        ))),
-        stop.run_until_cancelled(Box::pin(names::keep_dns_endpoints(
-            &cluster,
-            uplink,
-            catalog.subscribe()
-        ))),
+        stop.run_until_cancelled(Box::pin(zones)),
+        stop.run_until_cancelled(Box::pin(records)),
         services::run(&cluster, uplink, &terms, &settings.gateway, stop),
         notify::run(&cluster, uplink, &local, webhook, stop),
     );

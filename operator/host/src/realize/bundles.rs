@@ -32,12 +32,8 @@ impl Bundles<'_> {
     }
 
     fn has_revision(&self, key: &WorkloadKey, revision: &str) -> bool {
-        self.stores
-            .inventories
-            .lock()
-            .get(key)
-            .and_then(|inventory| inventory.bundle.as_ref())
-            .is_some_and(|bundle| bundle.revision == revision)
+        let has_it = |known: &Inventory| known.bundle.iter().any(|it| it.revision == revision);
+        self.stores.inventories.has(key, has_it)
     }
 
     pub(super) fn is_ready_at(&self, key: &WorkloadKey, revision: &str) -> bool {

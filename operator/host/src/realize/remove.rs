@@ -137,10 +137,8 @@ impl Remover<'_> {
     }
 
     fn knows_deletions(&self) -> bool {
-        self.stores
-            .ledger
-            .slice()
-            .is_some_and(|slice| slice.federation.level >= Level::DELETIONS)
+        let slice = self.stores.ledger.slice();
+        slice.is_some_and(|slice| slice.federation.level >= Level::DELETIONS)
     }
 
     /// Tells the ledger of the tasks that completed here before a move, so that the next host does not run them again.

@@ -132,16 +132,11 @@ impl Sources<'_> {
                 .iter()
                 .any(|volume| volume["persistentVolumeClaim"]["claimName"] == *name)
         });
-        let runs = self
-            .stores
-            .live
-            .get(&mover.id)
-            .is_some_and(|live| live["spec"]["replicas"] != 0);
+        let live = self.stores.live.get(&mover.id);
+        let runs = live.is_some_and(|live| live["spec"]["replicas"] != 0);
         if runs && (deleted.is_some() || cause.is_some() && !serves) {
-            self.stores
-                .objects
-                .merge(&mover.id, &mover.version, &json!({"spec": {"replicas": 0}}))
-                .await?;
+            let (objects, stop) = (self.stores.objects, json!({"spec": {"replicas": 0}}));
+            objects.merge(&mover.id, &mover.version, &stop).await?;
         }
         Ok(cause.or_else(|| deleted.map(|name| format!("the deletion of claim '{name}'"))))
     }

@@ -129,10 +129,8 @@ impl Round<'_> {
                 && (built.id.group_kind().has_pods() || built.id.group_kind().is_custom())
         });
         let unready = running.find(|built| {
-            self.stores
-                .live
-                .get(&built.id)
-                .is_none_or(|live| rules.assess(&live) != Health::Ready)
+            let live = self.stores.live.get(&built.id);
+            live.is_none_or(|live| rules.assess(&live) != Health::Ready)
         })?;
         Some(format!("{} is ready", unready.id))
     }

@@ -38,10 +38,8 @@ impl Copies<'_> {
     pub(super) async fn put(&self, namespace: &str, object: &Value) -> Result<Value, CallError> {
         let actor = Actor::of(self.stores.cluster);
         let (id, how) = (ObjectId::of_object(namespace, object), applying());
-        self.stores
-            .objects
-            .write(&id, "v1", object, Write::Apply(&how), actor)
-            .await
+        let (objects, write) = (self.stores.objects, Write::Apply(&how));
+        objects.write(&id, "v1", object, write, actor).await
     }
 
     /// The object as JSON; null if it does not exist.

@@ -178,11 +178,8 @@ impl Stopper<'_> {
             return;
         }
         for (id, version, count) in &stopped.counts {
-            let is_stopped = self
-                .stores
-                .live
-                .get(id)
-                .is_some_and(|live| is_stopped(&live, Stop::Scale, &count.path));
+            let live = self.stores.live.get(id);
+            let is_stopped = live.is_some_and(|live| is_stopped(&live, Stop::Scale, &count.path));
             if is_stopped && ledger.holds_lease() {
                 _ = self.stores.objects.scale(id, version, count).await;
             }

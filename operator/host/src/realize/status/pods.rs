@@ -92,11 +92,8 @@ impl Reporter<'_> {
     /// The condition of the pods of these objects, and the first reason that they give.
     async fn ask_pods_of(&self, objects: &[Value]) -> Option<PodCheck> {
         let client = self.stores.client;
-        let pods = self
-            .stores
-            .pods
-            .of(client, objects.first()?["metadata"]["namespace"].as_str()?)
-            .await?;
+        let namespace = objects.first()?["metadata"]["namespace"].as_str()?;
+        let pods = self.stores.pods.of(client, namespace).await?;
         let trouble = objects.iter().find_map(|object| {
             pods.trouble(
                 &labels_of_pods(object)?,
