@@ -18,8 +18,9 @@ use hanse_crds::names;
 use hanse_operator_member::cluster::{
     Failures,
     agenda::{Agenda, backoff},
-    restarting, watching,
+    optional, restarting, watching,
 };
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject},
@@ -211,6 +212,12 @@ impl Live {
                 Err(error) if is_not_served(&error) => break,
                 Err(_) => {}
             }
+        }
+        // Kubernetes 1.33 lets an apply recreate an object while its CRD terminates, and sends no event when it goes with the CRD.
+        let crds: Api<CustomResourceDefinition> = Api::all(self.client.clone());
+        let name = format!("{}.{}", resource.plural, resource.group);
+        if kind.is_custom() && matches!(optional(crds.get_metadata(&name)).await, Ok(None)) {
+            self.forget_unlisted(kind, &BTreeSet::new());
         }
         was_served
     }
