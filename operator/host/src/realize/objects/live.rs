@@ -168,7 +168,7 @@ impl Live {
         loop {
             match served_in_any_version(&self.client, &kind, &version).await {
                 Ok(found) => {
-                    if self.follow(&kind, &found.resource).await {
+                    if Box::pin(self.follow(&kind, &found.resource)).await {
                         failures = 0;
                     }
                 }
