@@ -2,7 +2,7 @@
 
 use hanse_core::id::NodeId;
 
-/// Who leads, as far as this voter knows.
+/// The leader and its term, as far as this voter knows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Leadership {
     /// The leader, once one is known.

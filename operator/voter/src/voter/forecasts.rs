@@ -22,7 +22,7 @@ const REST: u32 = 19;
 /// took: these take a two-hundredth of one core.
 const REST_FOR_ROOM: u32 = 199;
 
-/// What a forecast rests on.
+/// The inputs of a forecast.
 #[derive(PartialEq)]
 struct Heard {
     decided: Decided,
