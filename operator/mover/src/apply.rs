@@ -12,21 +12,11 @@ use crate::{
     overwrite::{self, Offer},
     problem,
     restore::{Base, restore},
-    state::{Arriving, Received, State},
+    state::{Arriving, Delivery, Received, State},
     store::Store,
     validation::KnownTrees,
     volume,
 };
-
-/// A transferred copy, with the primary's word about it.
-pub(crate) struct Delivery {
-    pub copy: Received,
-    /// `None` from a primary of a release without markers.
-    pub position: Option<Position>,
-    pub gaps: Gaps,
-    /// The owner's unused order to give up the files of this follower.
-    pub discard: Option<u64>,
-}
 
 /// The results of a follower's earlier copies, which spare the next copy the unchanged directories.
 #[derive(Default)]
@@ -35,23 +25,21 @@ pub(crate) struct Memory {
     baseline: Option<Baseline>,
 }
 
-/// Validates and restores a copy, and returns the files that it lacks. An incomplete copy stays in the store. After a failed restore,
-/// the volumes return to the last good copy.
-pub(crate) fn apply(
+/// Validates a copy, and returns the marker that the volumes get with it. It changes no volume. An incomplete copy has no marker, and
+/// stays in the store.
+pub(crate) fn admit(
     store: &mut Store,
     volumes: &Path,
-    delivery: Delivery,
+    delivery: &Delivery,
     memory: &mut Memory,
-) -> Result<Gaps> {
-    let Delivery { copy, discard, .. } = delivery;
-    let has_history = delivery.position.is_some();
-    let position = delivery
-        .position
-        .unwrap_or_else(|| Position::start(copy.dataset));
+) -> Result<Option<Arriving>> {
+    let Delivery { copy, discard, .. } = *delivery;
+    let position = delivery.position.clone();
+    let position = position.unwrap_or_else(|| Position::start(copy.dataset));
     if discard.is_none() {
         let offer = Offer {
             position: &position,
-            has_history,
+            has_history: delivery.position.is_some(),
         };
         overwrite::check(volumes, offer)?;
     }
@@ -80,17 +68,32 @@ pub(crate) fn apply(
     }
     if !delivery.gaps.may_replace(volumes) {
         store.update(|state| state.incomplete = Some(copy))?;
-        return Ok(delivery.gaps);
+        return Ok(None);
     }
-    let arriving = Arriving {
+    Ok(Some(Arriving {
         identity: Identity {
             position,
             content: Content::Equal(outline.newest),
             volumes: outline.volumes.keys().map(|name| name_hash(name)).collect(),
         },
-        gaps: delivery.gaps,
+        gaps: delivery.gaps.clone(),
         files: outline.files,
+    }))
+}
+
+/// Validates and restores a copy, and returns the files that it lacks. After a failed restore, the volumes return to the last good copy.
+pub(crate) fn apply(
+    store: &mut Store,
+    volumes: &Path,
+    delivery: Delivery,
+    memory: &mut Memory,
+) -> Result<Gaps> {
+    let Some(arriving) = admit(store, volumes, &delivery, memory)? else {
+        return Ok(delivery.gaps);
     };
+    let Delivery { copy, discard, .. } = delivery;
+    let base = held(&store.state(), volumes).filter(|_| discard.is_none());
+    let repository = store.indexed()?;
     let (baseline, fingerprints) = (memory.baseline.take(), Fingerprints::take(volumes));
     let base = base.map(|good| Base {
         snapshot: good.snapshot,

@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use crate::{
     Paths,
-    apply::{self, Delivery, Memory},
+    apply::{self, Memory},
     gaps::Gaps,
     identity::{Content, Position},
     older::{self, Listed, Reason},
@@ -14,10 +14,11 @@ use crate::{
     problem::{self, Cause, contain},
     rewind,
     scan::Scan,
-    state::Received,
+    siblings::{Siblings, Verdict},
+    state::{Delivery, Received, Round, Staged, Step},
     store::{Store, archive},
     transfer::transfer,
-    upkeep,
+    upkeep, volume,
 };
 
 /// A follower's volumes and store. Most of its errors carry a [`Cause`].
@@ -64,6 +65,11 @@ impl Follower {
 
     /// `is_last` asks for the last copy of a handover, which lacks no file.
     pub(crate) fn fetch(&mut self, is_last: bool) -> Result<Received> {
+        let delivery = self.deliver(is_last, None)?;
+        Ok(self.delivered.insert(delivery).copy)
+    }
+
+    fn deliver(&mut self, is_last: bool, round: Option<&Round>) -> Result<Delivery> {
         self.inspect()?;
         self.release_replaced_files()?;
         // The check of the primary's offer names the volume that this fails for.
@@ -74,8 +80,90 @@ impl Follower {
                 "cannot reuse the files of this former primary, so the first copy sends them"
             );
         }
-        let delivery = contain(|| transfer(&self.store, &self.source, &self.paths, is_last))?;
-        Ok(self.delivered.insert(delivery).copy)
+        contain(|| transfer(&self.store, &self.source, &self.paths, is_last, round))
+    }
+
+    /// Fetches this mover's part of a round, and restores it once the siblings have their parts.
+    pub(crate) fn copy_with(&mut self, siblings: &Siblings, round: &Round) -> Result<()> {
+        let step = self
+            .stage(round)
+            .inspect_err(|error| siblings.fail(round.id, error))?;
+        siblings.reach(round.id, step);
+        self.settle(siblings)
+    }
+
+    /// Fetches a part, and makes every check that could refuse it.
+    pub(crate) fn stage(&mut self, round: &Round) -> Result<Step> {
+        let delivery = self.deliver(round.handover.is_some(), Some(round))?;
+        self.save_replaced_files(&delivery)?;
+        let (store, volumes) = (&mut self.store, &self.paths.volumes);
+        let admitted = contain(|| apply::admit(store, volumes, &delivery, &mut self.memory))?;
+        let arriving = admitted.ok_or_else(|| delivery.gaps.clone())?;
+        let outgoing = store.state().outgoing(arriving.files);
+        let is_removal = outgoing.is_some_and(|copy| copy.listed.reason == Reason::BeforeRemoval);
+        let step = if is_removal {
+            Step::StoredFewerFiles
+        } else {
+            Step::Stored
+        };
+        let round = round.clone();
+        store.update(|state| {
+            state.stored = Some((round.id, step));
+            state.staged = Some(Staged { round, delivery });
+        })?;
+        Ok(step)
+    }
+
+    /// Whether a part waits for the verdict about its round. No other round begins before that verdict.
+    pub(crate) fn has_staged(&self) -> bool {
+        self.store.state().staged.is_some()
+    }
+
+    /// Restores the staged part if its round is complete, and gives it up if its round is void.
+    pub(crate) fn settle(&mut self, siblings: &Siblings) -> Result<()> {
+        let Some(Staged { round, delivery }) = self.store.state().staged else {
+            return Ok(());
+        };
+        let (copy, before) = (delivery.copy, self.store.state().good);
+        let furthest = match siblings.verdict(&round)? {
+            Verdict::Complete(furthest) => furthest,
+            Verdict::Void(cause) => {
+                siblings.fail(round.id, &cause);
+                self.store.update(|state| {
+                    (state.staged, state.stored, state.incomplete) = (None, None, Some(copy));
+                })?;
+                return Err(cause);
+            }
+        };
+        // An earlier process may have ended just after the restore.
+        let restored = if before == Some(copy) {
+            Ok(Gaps::default())
+        } else {
+            self.apply(delivery)
+        };
+        let state = self.store.state();
+        if let Some(identity) = state
+            .identity
+            .filter(|_| state.good != Some(copy) && !state.ahead)
+        {
+            // The siblings have gone on, so no application may start on these volumes.
+            volume::mark_all(&self.paths.volumes, &identity.with(Content::Partial))?;
+        }
+        self.store.update(|state| {
+            (state.staged, state.movers) = (None, round.movers);
+            if state.good != Some(copy) {
+                state.older.extend(state.outgoing(state.files));
+                state.good = None;
+            }
+            let outgoing = state
+                .older
+                .last_mut()
+                .filter(|older| Some(older.snapshot) == before.map(|copy| copy.snapshot));
+            if let Some(outgoing) = outgoing.filter(|_| furthest == Step::StoredFewerFiles) {
+                outgoing.listed.reason = Reason::BeforeRemoval;
+            }
+        })?;
+        self.conclude(restored?)
     }
 
     /// A primary's files are in no store of its own. Once they are there, the first copy from its successor sends only the changed chunks.
@@ -136,14 +224,32 @@ impl Follower {
             gaps: Gaps::default(),
             discard: orders::unused_discard(&self.paths, self.store.state().discarded),
         });
-        let (store, volumes) = (&mut self.store, &self.paths.volumes);
-        if let Some(epoch) = delivery
+        self.save_replaced_files(&delivery)?;
+        let gaps = self.apply(delivery)?;
+        self.conclude(gaps)
+    }
+
+    fn save_replaced_files(&mut self, delivery: &Delivery) -> Result<()> {
+        let saved = delivery
             .discard
-            .filter(|epoch| orders::saves(&self.paths, *epoch))
-        {
-            contain(|| rewind::save_volumes(store, volumes, epoch))?;
-        }
-        let gaps = contain(|| apply::apply(store, volumes, delivery, &mut self.memory))?;
+            .filter(|epoch| orders::saves(&self.paths, *epoch));
+        saved.map_or(Ok(()), |epoch| {
+            contain(|| rewind::save_volumes(&mut self.store, &self.paths.volumes, epoch))
+        })
+    }
+
+    fn apply(&mut self, delivery: Delivery) -> Result<Gaps> {
+        contain(|| {
+            apply::apply(
+                &mut self.store,
+                &self.paths.volumes,
+                delivery,
+                &mut self.memory,
+            )
+        })
+    }
+
+    fn conclude(&mut self, gaps: Gaps) -> Result<()> {
         if let Err(error) = self.thin_out() {
             tracing::warn!(error = problem::message(&error), "cannot drop older copies");
         }

@@ -6,6 +6,8 @@
 //! Each volume carries a marker with its position in the history of the data. A primary serves only the volumes that it left, and a
 //! follower overwrites only volumes whose position the copy continues.
 //!
+//! Volumes on several nodes have several movers in each cluster, which copy them together.
+//!
 //! `restic --repo STORE/repository restore latest` reads a follower's store with the password `hanse`.
 
 #![allow(
@@ -44,8 +46,10 @@ mod remote;
 mod restore;
 mod reuse;
 mod rewind;
+mod role;
 mod scan;
 mod schedule;
+mod siblings;
 mod snapshot;
 mod source;
 mod state;
@@ -63,7 +67,7 @@ mod xattrs;
 
 use std::{
     env,
-    net::TcpListener,
+    net::{Ipv6Addr, TcpListener},
     sync::{Arc, mpsc},
     thread,
 };
@@ -83,17 +87,46 @@ pub use crate::{
 };
 use crate::{
     rewind::Rewind,
+    siblings::Siblings,
     status::{Age, Status},
 };
 
 /// Runs the mover. It blocks, and returns only if it cannot start.
 ///
 /// It handles no signals. The caller may exit the process at any moment: the next start finishes an interrupted restore.
-pub fn run(arguments: Arguments) -> Result<()> {
+pub fn run(mut arguments: Arguments) -> Result<()> {
+    let mut _follows = None;
+    if arguments.role == Role::Idle {
+        let (paths, role) = (
+            arguments.paths.clone(),
+            orders::role(&arguments.paths).unwrap_or(Role::Idle),
+        );
+        arguments.role = role;
+        if role == Role::Follower {
+            _follows = Some(role::lock_as_follower(&paths.store)?);
+        }
+        thread::Builder::new().spawn(move || role::await_change(&paths, role))?;
+    }
     let address = arguments.status_listen;
     let listener = TcpListener::bind(listen::available(address))
         .with_context(|| format!("cannot listen on {address}"))?;
-    run_with(arguments, listener)
+    let siblings = siblings(&arguments.paths)?;
+    run_with(arguments, listener, siblings.as_ref())
+}
+
+/// `None` for the only mover of a workload of an earlier edition.
+fn siblings(paths: &Paths) -> Result<Option<Arc<Siblings>>> {
+    let Ok(own) = env::var("HANSE_MOVER_SET") else {
+        return Ok(None);
+    };
+    let port = own
+        .rsplit_once(':')
+        .and_then(|(_, port)| port.parse::<u16>().ok());
+    let port = port.context("HANSE_MOVER_SET must be HOST:PORT")?;
+    let listener = TcpListener::bind(listen::available((Ipv6Addr::UNSPECIFIED, port).into()))
+        .with_context(|| format!("cannot listen on port {port}"))?;
+    let is_shared = env::var_os("HANSE_MOVER_SHARED").is_some();
+    Siblings::start(own, is_shared, paths.clone(), listener).map(Some)
 }
 
 /// Blocks until a primary serves the very volumes that are mounted here. It runs before the application's containers, so that the
@@ -110,7 +143,11 @@ pub fn await_volumes(paths: &Paths) {
     }
 }
 
-fn run_with(arguments: Arguments, status_listener: TcpListener) -> Result<()> {
+fn run_with(
+    arguments: Arguments,
+    status_listener: TcpListener,
+    siblings: Option<&Arc<Siblings>>,
+) -> Result<()> {
     let status = Arc::new(Mutex::new(Status::default()));
     match arguments.role {
         Role::Follower => {
@@ -127,14 +164,26 @@ fn run_with(arguments: Arguments, status_listener: TcpListener) -> Result<()> {
             status::start(status_listener, status.clone())?;
             thread::Builder::new()
                 .spawn(move || schedule::probe(&source, &secret_file, &probed))?;
-            schedule::follow(follower, arguments.interval, &requests, &status)
+            schedule::follow(
+                follower,
+                siblings.map(Arc::as_ref),
+                arguments.interval,
+                &requests,
+                &status,
+            )
         }
         Role::Primary => {
             status.lock().snapshots = env::var_os("HANSE_MOVER_SNAPSHOTS").map(|_| Arc::default());
             status::start(status_listener, status.clone())?;
             let rewind = env::var("HANSE_MOVER_REWIND").ok();
             let rewind = rewind.as_deref().and_then(Rewind::parse);
-            schedule::serve(&arguments.paths, arguments.listen, rewind, &status)
+            schedule::serve(
+                &arguments.paths,
+                arguments.listen,
+                rewind,
+                siblings,
+                &status,
+            )
         }
         Role::Idle => {
             status.lock().ready = true;

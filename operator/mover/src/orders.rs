@@ -7,7 +7,18 @@ use std::{
 
 use anyhow::Result;
 
-use crate::{Paths, older::Retention};
+use crate::{Paths, Role, older::Retention};
+
+/// The role of a mover that was started as idle.
+pub(crate) fn role(paths: &Paths) -> Option<Role> {
+    clap::ValueEnum::from_str(read(paths, "role")?.trim(), false).ok()
+}
+
+/// The addresses of all movers of this member.
+pub(crate) fn sets(paths: &Paths) -> Vec<String> {
+    let lines = read(paths, "sets").unwrap_or_default();
+    lines.lines().map(str::to_owned).collect()
+}
 
 /// The epoch at which the owner let this primary start with its volumes as they are.
 pub(crate) fn adopt(paths: &Paths) -> Option<u64> {

@@ -13,7 +13,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::{
     handshake::random,
@@ -156,13 +156,9 @@ impl Pauses {
         Self { limit, last }
     }
 
-    /// Runs `work` while the application is stopped. Fails unless it was stopped all the time.
-    pub(crate) fn during<T>(
-        &self,
-        store: &Path,
-        work: impl FnOnce(&Pause) -> Result<T>,
-    ) -> Result<T> {
-        let mut last = self.last.lock();
+    /// Waits until the next pause may begin.
+    pub(crate) fn turn(&self) -> Result<Turn<'_>> {
+        let last = self.last.lock();
         if let Some(rest) = &*last {
             let left = rest.until.saturating_duration_since(Instant::now());
             match &rest.failure {
@@ -170,6 +166,27 @@ impl Pauses {
                 Some(_) | None => thread::sleep(left),
             }
         }
+        Ok(Turn {
+            limit: self.limit,
+            last,
+        })
+    }
+}
+
+/// The right to the next pause.
+pub(crate) struct Turn<'a> {
+    limit: Duration,
+    last: MutexGuard<'a, Option<Rest>>,
+}
+
+impl Turn<'_> {
+    /// Runs `work` while the application is stopped. Fails unless it was stopped all the time.
+    pub(crate) fn during<T>(
+        self,
+        store: &Path,
+        work: impl FnOnce(&Pause) -> Result<T>,
+    ) -> Result<T> {
+        let mut last = self.last;
         let pause = Pause {
             began: Instant::now(),
             limit: self.limit,

@@ -21,14 +21,16 @@ use crate::{
     moment::{AtRest, Moment},
     net::{self, Slots},
     orders,
-    pause::{self, Pauses},
+    pause::{self, Pause, Pauses},
     problem,
     protocol::{Call, Request},
     remote::{self, REPLY_PATIENCE},
     reuse::{Baselines, Reuse},
     scan::{Scan, Scanned},
+    siblings::{Part, Siblings},
     snapshot::Snapshots,
     source::{Finished, Source},
+    state::Step,
     store::archive,
     volume,
 };
@@ -62,27 +64,30 @@ struct Served {
     turn: Mutex<()>,
     /// `None` unless copies are made from snapshots.
     snapshots: Option<Arc<Snapshots>>,
+    siblings: Option<Arc<Siblings>>,
 }
 
 impl Primary {
     /// Finishes an interrupted restore, takes over the volumes, and serves followers in the background. Fails for volumes that were
     /// replaced by empty, older or other volumes.
     pub fn start(paths: Paths, listen: SocketAddr) -> Result<Self> {
-        Self::start_with(paths, listen, None, pause::MAX_PAUSE)
+        Self::start_with(paths, listen, None, None, pause::MAX_PAUSE)
     }
 
     pub(crate) fn start_with(
         paths: Paths,
         listen: SocketAddr,
         snapshots: Option<Arc<Snapshots>>,
+        siblings: Option<Arc<Siblings>>,
         max_pause: Duration,
     ) -> Result<Self> {
         let served = Arc::new(Served {
-            source: Mutex::new(Source::take_over(&paths)?),
+            source: Mutex::new(Source::take_over(&paths, siblings.as_deref())?),
             pauses: Pauses::up_to(max_pause),
             baselines: Mutex::default(),
             turn: Mutex::default(),
             snapshots,
+            siblings,
             paths,
         });
         // A pause names the cause if the files are missing.
@@ -112,7 +117,7 @@ impl Primary {
     pub(crate) fn check(&self) -> Result<()> {
         let mut source = self.served.source.lock();
         if source.check().is_err() {
-            *source = Source::take_over(&self.served.paths)?;
+            *source = Source::take_over(&self.served.paths, self.served.siblings.as_deref())?;
         }
         Ok(())
     }
@@ -153,12 +158,12 @@ fn back_up(link: &Arc<Link>, served: &Served) -> Result<(Call, Gaps)> {
         request: &request,
         served,
     };
-    // The application has ended before the last copy of a handover.
-    let made = match &served.snapshots {
-        _ if request.is_last => copy.live()?,
-        Some(snapshots) => copy.of_a_snapshot(snapshots, offered)?,
-        None if orders::pauses(&served.paths) => copy.of_one_moment()?,
-        None => copy.live()?,
+    let made = match served.siblings.as_deref().zip(request.round) {
+        Some((siblings, round)) => {
+            let made = problem::contain(|| copy.make(Part::begin(siblings, round)?, offered));
+            made.inspect_err(|error| siblings.fail(round, error))?
+        }
+        None => copy.make(Part::default(), offered)?,
     };
     let gaps = made.gaps;
     ensure!(
@@ -198,6 +203,53 @@ struct Made {
 }
 
 impl Copying<'_> {
+    fn make(&self, mut part: Part<'_>, position: Position) -> Result<Made> {
+        let Served {
+            paths,
+            snapshots,
+            siblings,
+            ..
+        } = self.served;
+        let (pauses, is_shared) = (
+            orders::pauses(paths),
+            siblings.as_ref().is_some_and(|it| it.is_shared),
+        );
+        match snapshots {
+            // The application has ended before the last copy of a handover.
+            _ if self.request.is_last => self.live(),
+            // These files are then no older than the files of the other sets, which may refer to them.
+            _ if pauses && is_shared => {
+                part.meet(Step::Captured, || self.check_link())?;
+                self.live()
+            }
+            Some(snapshots) => self.of_snapshots(snapshots, pauses.then_some(part), position),
+            None if pauses => self.of_one_moment(part),
+            None => self.live(),
+        }
+    }
+
+    /// Runs `capture` in a pause that ends only once all siblings have captured too, so that all sets are of one moment.
+    fn in_a_pause<T>(
+        &self,
+        mut part: Part<'_>,
+        capture: impl FnOnce(&Pause) -> Result<T>,
+    ) -> Result<T> {
+        part.meet(Step::Sent, || self.check_link())?;
+        part.await_first(|| self.check_link())?;
+        let turn = self.served.pauses.turn()?;
+        part.meet(Step::Ready, || self.check_link())?;
+        turn.during(&self.served.paths.store, |pause| {
+            let captured = capture(pause)?;
+            part.meet(Step::Captured, || pause.check())?;
+            Ok(captured)
+        })
+    }
+
+    fn check_link(&self) -> Result<()> {
+        ensure!(!self.link.is_broken(), "the follower is gone");
+        Ok(())
+    }
+
     fn live(&self) -> Result<Made> {
         let is_last = self.request.is_last;
         let reads_all = is_last && volume::hides_mapped_writes(&self.served.paths.volumes)?;
@@ -243,14 +295,14 @@ impl Copying<'_> {
         Ok((scanned, snapshot))
     }
 
-    fn of_one_moment(&self) -> Result<Made> {
+    fn of_one_moment(&self, part: Part<'_>) -> Result<Made> {
         let (first, parent) = self.send_files_at_rest()?;
         let store = &self.served.paths.store;
         let spool =
             Arc::new(tempfile::tempfile_in(store).context("cannot write to the primary's store")?);
         let scan = self.scan();
-        let pauses = &self.served.pauses;
-        let moment = pauses.during(store, |pause| Moment::capture(&scan, &first, &spool, pause))?;
+        let moment =
+            self.in_a_pause(part, |pause| Moment::capture(&scan, &first, &spool, pause))?;
         let snapshot = self.send(&moment, Some(parent));
         let gaps = scan.gaps()?;
         ensure!(!gaps.is_busy, "{gaps}");
@@ -263,9 +315,23 @@ impl Copying<'_> {
         })
     }
 
-    fn of_a_snapshot(&self, snapshots: &Snapshots, position: Position) -> Result<Made> {
-        let request = self.request.clone();
-        let outcome = snapshots.copy(&self.served.paths, self.link, request, position)?;
+    /// With a `part`, the snapshots are taken in a pause.
+    fn of_snapshots(
+        &self,
+        snapshots: &Snapshots,
+        part: Option<Part<'_>>,
+        position: Position,
+    ) -> Result<Made> {
+        let paths = &self.served.paths;
+        let order = match part {
+            Some(part) => self.in_a_pause(part, |pause| {
+                let order = snapshots.order(paths)?;
+                order.await_cut(|| pause.check())?;
+                Ok(order)
+            })?,
+            None => snapshots.order(paths)?,
+        };
+        let outcome = order.copy(paths, self.link, self.request.clone(), position)?;
         Ok(Made {
             snapshot: outcome.snapshot,
             tree: outcome.tree,

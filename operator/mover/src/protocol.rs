@@ -57,6 +57,9 @@ pub(crate) struct Request {
     /// Whether the follower reads the gaps of a copy. A release without markers would delete the files that the copy lacks.
     #[serde(default)]
     pub keeps_gaps: bool,
+    /// The round for which the follower's other movers ask their primaries too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub round: Option<Id>,
 }
 
 /// The follower's answer to a call of its repository.

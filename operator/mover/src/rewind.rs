@@ -8,6 +8,7 @@ use crate::{
     Paths, apply,
     identity::Content,
     older::{self, Listed, Older, Reason, Retention, seconds},
+    orders,
     problem::{self, Cause},
     scan::Scan,
     store::{Store, archive},
@@ -15,6 +16,9 @@ use crate::{
 };
 
 const NOT_REWOUND: &str = "the volumes are not rewound; start them as they are with `kubectl hanse promote WORKLOAD MEMBER`";
+
+/// The time in which the movers of one member begin to save their files for one order. A rewind names the time of the first mover.
+const SAVED_WITHIN_SECONDS: u64 = 600;
 
 /// The owner's order to start with an older copy.
 #[derive(Clone, Copy)]
@@ -67,7 +71,7 @@ pub fn save_database(paths: &Paths, epoch: u64) -> Result<()> {
 }
 
 fn archive_volumes(store: &Store, volumes: &Path) -> Result<Older> {
-    let scan = Scan::new(volumes, None);
+    let (scan, began) = (Scan::new(volumes, None), SystemTime::now());
     let snapshot = archive(&store.target()?, &scan, None, volumes)
         .context("cannot save the files that are to be replaced")
         .with_context(|| store.cause_of_failure())?;
@@ -78,7 +82,7 @@ fn archive_volumes(store: &Store, volumes: &Path) -> Result<Older> {
     );
     let outline = validation::validate(&store.indexed()?, *snapshot.id, volumes, true)?;
     let listed = Listed {
-        as_of: seconds(SystemTime::now()),
+        as_of: seconds(began),
         files: outline.files,
         reason: Reason::Replaced,
     };
@@ -114,8 +118,15 @@ pub(crate) fn rewind(paths: &Paths, order: Rewind) -> Result<()> {
     if state.identity.is_none() && have_served(&paths.volumes)? {
         return store.update(|state| state.rewound = Some(order.epoch));
     }
-    let mut copies = state.older.iter();
-    let copy = copies.find(|copy| copy.listed.as_of == order.as_of);
+    let distance = |copy: &&Older| copy.listed.as_of.abs_diff(order.as_of);
+    let has_siblings = orders::sets(paths).len() > 1;
+    let candidates = state.older.iter().filter(|copy| {
+        distance(copy) == 0
+            || has_siblings
+                && copy.listed.reason == Reason::Replaced
+                && distance(copy) <= SAVED_WITHIN_SECONDS
+    });
+    let copy = candidates.min_by_key(distance);
     let (copy, identity) = copy
         .zip(state.identity.as_ref())
         .context("the store no longer has the copy to rewind to")

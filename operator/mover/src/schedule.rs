@@ -3,7 +3,7 @@
 use std::{
     net::SocketAddr,
     path::Path,
-    sync::mpsc::Receiver,
+    sync::{Arc, mpsc::Receiver},
     thread,
     time::{Duration, Instant},
 };
@@ -19,6 +19,7 @@ use crate::{
     pause::MAX_PAUSE,
     problem,
     rewind::{self, Rewind},
+    siblings::Siblings,
     state,
     status::{Age, Status},
 };
@@ -51,22 +52,31 @@ pub(crate) fn serve(
     paths: &Paths,
     listen: SocketAddr,
     rewind: Option<Rewind>,
+    siblings: Option<&Arc<Siblings>>,
     status: &Mutex<Status>,
 ) -> ! {
     let mut primary: Option<Primary> = None;
     let snapshots = status.lock().snapshots.clone();
+    let start = || {
+        if let Some(siblings) = siblings {
+            finish_round(paths, siblings)?;
+        }
+        if let Some(order) = rewind {
+            problem::contain(|| rewind::rewind(paths, order))?;
+        }
+        Primary::start_with(
+            paths.clone(),
+            listen,
+            snapshots.clone(),
+            siblings.cloned(),
+            MAX_PAUSE,
+        )
+    };
     loop {
         let is_starting = primary.is_none();
         let outcome = match &primary {
             Some(primary) => primary.check(),
-            None => rewind
-                .map_or(Ok(()), |order| {
-                    problem::contain(|| rewind::rewind(paths, order))
-                })
-                .and_then(|()| {
-                    Primary::start_with(paths.clone(), listen, snapshots.clone(), MAX_PAUSE)
-                })
-                .map(|started| primary = Some(started)),
+            None => start().map(|started| primary = Some(started)),
         };
         if is_starting && let Ok(state) = state::load(&paths.store) {
             status.lock().older = state.listed();
@@ -77,9 +87,54 @@ pub(crate) fn serve(
     }
 }
 
-/// Copies once per interval and at each request.
+/// Makes the volumes of a former follower the same copy as its siblings' volumes, before the application starts on them.
+pub(crate) fn finish_round(paths: &Paths, siblings: &Siblings) -> Result<()> {
+    if state::load(&paths.store)?.staged.is_none() {
+        return Ok(());
+    }
+    let mut follower = Follower::open(paths.clone(), "")?;
+    // The check of the volumes refuses a restore that stays unfinished.
+    _ = follower.resume();
+    let settled = follower.settle(siblings);
+    settled.or_else(|error| {
+        if follower.has_staged() {
+            Err(error)
+        } else {
+            Ok(())
+        }
+    })
+}
+
+/// One attempt, with the handover that it is for. `None` while the first sibling begins no round.
+fn copy(
+    follower: &mut Follower,
+    siblings: Option<&Siblings>,
+    status: &Mutex<Status>,
+) -> Option<(Result<()>, Option<u64>)> {
+    let requested = || status.lock().requested_handover.take();
+    let Some(siblings) = siblings else {
+        let handover = requested();
+        let fetched = follower.fetch(handover.is_some());
+        return Some((fetched.and_then(|copy| follower.restore(copy)), handover));
+    };
+    if follower.has_staged() {
+        return Some((follower.settle(siblings), None));
+    }
+    let round = if siblings.is_first() {
+        siblings.begin(requested)
+    } else {
+        Ok(siblings.join(CHECK_EVERY)?)
+    };
+    Some(match round {
+        Ok(round) => (follower.copy_with(siblings, &round), round.handover),
+        Err(error) => (Err(error), None),
+    })
+}
+
+/// Copies once per interval and at each request. Among siblings, the first mover keeps the time for all.
 pub(crate) fn follow(
     mut follower: Follower,
+    siblings: Option<&Siblings>,
     interval: Duration,
     requests: &Receiver<()>,
     status: &Mutex<Status>,
@@ -90,15 +145,19 @@ pub(crate) fn follow(
     loop {
         // This copy serves every request so far.
         _ = requests.try_recv();
-        let handover = status.lock().requested_handover.take();
         let start = Instant::now();
-        let fetched = follower.fetch(handover.is_some());
-        let outcome = fetched.and_then(|copy| follower.restore(copy));
+        let Some((outcome, handover)) = copy(&mut follower, siblings, status) else {
+            forget_lost_copy(&follower, status);
+            continue;
+        };
         publish(&follower, &outcome, status);
         if outcome.is_ok() && handover.is_some() {
             status.lock().handover = handover;
         }
         follower.tidy(&outcome);
+        if siblings.is_some_and(|siblings| !siblings.is_first()) && !follower.has_staged() {
+            continue;
+        }
         let rest = interval.saturating_sub(start.elapsed());
         let wait = match outcome
             .as_ref()
@@ -106,6 +165,14 @@ pub(crate) fn follow(
         {
             // A busy file may soon be at rest. Each attempt reads it whole, so the waits grow up to the interval.
             Err(Some(gaps)) if gaps.is_busy => retry.max(start.elapsed()).min(rest),
+            // Each attempt stops the application, or takes a snapshot, of which a provider allows only a few in an hour.
+            Err(None)
+                if outcome
+                    .as_ref()
+                    .is_err_and(anyhow::Error::is::<problem::NoMoment>) =>
+            {
+                retry.max(interval / 4).min(rest.max(FIRST_RETRY))
+            }
             Err(None) => retry.min(MAX_RETRY).min(interval),
             Ok(()) | Err(Some(_)) => rest,
         };
@@ -131,10 +198,15 @@ fn await_turn(
         if requests.recv_timeout(left.min(CHECK_EVERY)).is_ok() {
             return;
         }
-        if follower.as_of().is_none() && status.lock().age.take().is_some() {
+        if forget_lost_copy(follower, status) {
             return;
         }
     }
+}
+
+/// Returns whether a volume has lost the copy that the status had.
+fn forget_lost_copy(follower: &Follower, status: &Mutex<Status>) -> bool {
+    follower.as_of().is_none() && status.lock().age.take().is_some()
 }
 
 fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {

@@ -1,7 +1,8 @@
 //! A copy from a `VolumeSnapshot` (`data.consistency: Snapshot`).
 //!
 //! The primary lists an order for each follower's request. The operator takes a snapshot, starts a [`reader`] on a claim from it, and
-//! answers with the reader's address. The primary then relays the calls between the reader and the follower.
+//! answers with the reader's address. The primary then relays the calls between the reader and the follower. With several claims, the
+//! application is paused until the operator says that the storage has cut all snapshots.
 
 pub(crate) mod reader;
 
@@ -49,20 +50,30 @@ pub struct SnapshotOrder {
     pub is_answered: bool,
 }
 
-/// The body of `POST /snapshots?id=ID`, on one line: the address of the reader, or the reason why there is no reader.
+/// The body of `POST /snapshots?id=ID`, on one line: the address of the reader, or the reason why there is no reader. The
+/// body `null` says only that the snapshots are cut.
 pub type SnapshotAnswer = Result<SocketAddr, String>;
 
 /// The orders of a primary. Each follower has at most one order.
 #[derive(Default)]
 pub(crate) struct Snapshots {
-    orders: Mutex<BTreeMap<u32, (Instant, Option<SnapshotAnswer>)>>,
+    orders: Mutex<BTreeMap<u32, Listed>>,
     answered: Condvar,
 }
 
+struct Listed {
+    since: Instant,
+    /// Whether the content of its snapshots is fixed.
+    is_cut: bool,
+    answer: Option<SnapshotAnswer>,
+}
+
 /// Dropping an order lets the operator delete its objects.
-struct Order<'a> {
+pub(crate) struct Order<'a> {
     snapshots: &'a Snapshots,
     id: u32,
+    /// The snapshots have all writes before this time.
+    synced: SystemTime,
 }
 
 impl Drop for Order<'_> {
@@ -74,22 +85,50 @@ impl Drop for Order<'_> {
 impl Snapshots {
     pub(crate) fn orders(&self) -> Vec<SnapshotOrder> {
         let orders = self.orders.lock();
-        let listed = orders.iter().map(|(id, (since, answer))| SnapshotOrder {
+        let listed = orders.iter().map(|(id, listed)| SnapshotOrder {
             id: *id,
-            age: since.elapsed(),
-            is_answered: answer.is_some(),
+            age: listed.since.elapsed(),
+            is_answered: listed.answer.is_some(),
         });
         listed.collect()
     }
 
-    pub(crate) fn answer(&self, id: u32, answer: SnapshotAnswer) {
-        if let Some((_, slot)) = self.orders.lock().get_mut(&id) {
-            slot.get_or_insert(answer);
+    /// Notes that the order's snapshots are cut, with the answer if there is one yet.
+    pub(crate) fn answer(&self, id: u32, answer: Option<SnapshotAnswer>) {
+        if let Some(listed) = self.orders.lock().get_mut(&id) {
+            listed.is_cut = true;
+            listed.answer = listed.answer.take().or(answer);
         }
         self.answered.notify_all();
     }
 
-    /// Has a reader of a new snapshot make the copy that `follower` has requested.
+    /// Asks the operator for snapshots of the volumes as they are now.
+    pub(crate) fn order(&self, paths: &Paths) -> Result<Order<'_>> {
+        let synced = SystemTime::now();
+        sync(&paths.volumes).context(NoMoment::Snapshot)?;
+        let id = u32::from_ne_bytes(handshake::random()?);
+        let listed = Listed {
+            since: Instant::now(),
+            is_cut: false,
+            answer: None,
+        };
+        self.orders.lock().insert(id, listed);
+        Ok(Order {
+            snapshots: self,
+            id,
+            synced,
+        })
+    }
+}
+
+impl Order<'_> {
+    /// Waits until the snapshots are cut, or have failed. `go_on` may end the wait.
+    pub(crate) fn await_cut(&self, go_on: impl Fn() -> Result<()>) -> Result<()> {
+        let cut = self.wait(|listed| listed.is_cut.then_some(()), go_on);
+        cut.context("the storage has not cut the snapshots; use `data.consistency: Paused` if it is always this slow")
+    }
+
+    /// Has a reader of the snapshots make the copy that `follower` has requested.
     pub(crate) fn copy(
         &self,
         paths: &Paths,
@@ -97,15 +136,14 @@ impl Snapshots {
         request: Request,
         position: Position,
     ) -> Result<Outcome> {
-        let synced = SystemTime::now();
-        sync(&paths.volumes).context(NoMoment::Snapshot)?;
-        let order = Order {
-            snapshots: self,
-            id: u32::from_ne_bytes(handshake::random()?),
+        // The follower ends this wait after `CALL_PATIENCE`.
+        let go_on = || {
+            ensure!(!follower.is_broken(), "the follower is gone");
+            Ok(())
         };
-        self.orders.lock().insert(order.id, (Instant::now(), None));
         let address = self
-            .await_answer(order.id, follower)
+            .wait(|listed| listed.answer.clone(), go_on)
+            .and_then(|answer| answer.map_err(|cause| anyhow!(cause)))
             .context(NoMoment::Snapshot)?;
         let reader = connect(address, paths)
             .context("the reader's pod is unreachable; check the NetworkPolicies")
@@ -113,21 +151,24 @@ impl Snapshots {
         let task = Task {
             request,
             position,
-            synced,
+            synced: self.synced,
         };
         reader.send(&task, &[])?;
         relay(&reader, follower)
     }
 
-    /// The follower ends this wait after [`CALL_PATIENCE`].
-    fn await_answer(&self, id: u32, follower: &Link) -> Result<SocketAddr> {
-        let mut orders = self.orders.lock();
+    fn wait<T>(
+        &self,
+        result: impl Fn(&Listed) -> Option<T>,
+        go_on: impl Fn() -> Result<()>,
+    ) -> Result<T> {
+        let mut orders = self.snapshots.orders.lock();
         loop {
-            if let Some((_, Some(answer))) = orders.get(&id) {
-                return answer.clone().map_err(|cause| anyhow!(cause));
+            if let Some(result) = orders.get(&self.id).and_then(&result) {
+                return Ok(result);
             }
-            ensure!(!follower.is_broken(), "the follower is gone");
-            self.answered.wait_for(&mut orders, CHECK_EVERY);
+            go_on()?;
+            self.snapshots.answered.wait_for(&mut orders, CHECK_EVERY);
         }
     }
 }

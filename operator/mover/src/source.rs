@@ -9,7 +9,9 @@ use crate::{
     Paths, apply,
     handshake::random,
     identity::{Content, Identity, Position, name_hash},
-    older, orders, problem, state,
+    older, orders, problem, role,
+    siblings::Siblings,
+    state,
     store::Store,
     volume::{self, Volume},
 };
@@ -37,7 +39,7 @@ pub(crate) struct Finished {
 
 impl Source {
     /// Finishes an interrupted restore, checks the volumes, and marks them as written to.
-    pub(crate) fn take_over(paths: &Paths) -> Result<Self> {
+    pub(crate) fn take_over(paths: &Paths, siblings: Option<&Siblings>) -> Result<Self> {
         let mut store = Store::open(&paths.store)?;
         if let Err(error) = apply::resume(&mut store, &paths.volumes) {
             tracing::warn!(error = problem::message(&error), "cannot finish a restore");
@@ -48,6 +50,7 @@ impl Source {
             Ok(Some(identity)) => Some(identity),
             _ if adopt.is_some() && adopt != state.adopted => None,
             Ok(None) if !orders::expects_data(paths) => None,
+            Ok(None) if siblings.map_or(Ok(false), Siblings::is_new_set)? => None,
             Ok(None) => bail!("the volumes have lost their data, and are not served"),
             Err(error) => bail!("{error}, so it is not served"),
         };
@@ -123,7 +126,10 @@ impl Source {
         if number > highest {
             self.newest_tree = Some(copy.tree);
         }
-        self.store.update(|state| state.identity = Some(identity))?;
+        self.store.update(|state| {
+            state.identity = Some(identity);
+            state.movers = orders::sets(&self.paths);
+        })?;
         Ok(position)
     }
 }
@@ -173,8 +179,11 @@ fn check<'a>(volume: &'a Volume, known: &Identity) -> Result<&'a Identity> {
 
 /// Fails unless a primary has taken over the very volumes that are mounted here. It writes nothing.
 pub(crate) fn check_served(paths: &Paths) -> Result<()> {
+    role::check_no_follower(&paths.store)?;
     let state = state::load(&paths.store)?;
-    let stored = state.identity.filter(|_| state.ahead);
+    let stored = state
+        .identity
+        .filter(|_| state.ahead && state.staged.is_none());
     let stored = stored.context("the mover has not taken over the volumes")?;
     let volumes = volume::list(&paths.volumes)?;
     volumes

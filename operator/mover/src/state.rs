@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     disk,
     gaps::Gaps,
-    identity::Identity,
+    identity::{Identity, Position},
     older::{Listed, Older, Reason, seconds},
     problem::of_store,
 };
@@ -75,6 +75,61 @@ pub(crate) struct State {
     pub files: u64,
     /// The older copies, the oldest first.
     pub older: Vec<Older>,
+    /// This mover's part of a round, from its validation until the round is complete or void.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub staged: Option<Staged>,
+    /// The last round whose part this mover has stored and not given up. A sibling may still ask for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stored: Option<(Id, Step)>,
+    /// The movers of this member that had a part in the last copy.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub movers: Vec<String>,
+}
+
+/// One attempt of a follower's movers to copy all sets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Round {
+    pub id: Id,
+    /// Its start, which is the time of the copy in each store.
+    pub as_of: SystemTime,
+    /// The handover whose last copy it makes.
+    pub handover: Option<u64>,
+    /// The addresses of all its movers, with the mover that has begun it first.
+    pub movers: Vec<String>,
+}
+
+/// How far a mover has come in a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Step {
+    Begun,
+    /// A primary has sent the files that are at rest.
+    Sent,
+    /// A primary is free to pause, and pauses for no other round.
+    Ready,
+    /// A primary has stopped its processes, and has the files of that moment.
+    Captured,
+    /// A follower has its part in its store, durably and validated.
+    Stored,
+    /// The same for a part with less than half of the files that the part before it had.
+    StoredFewerFiles,
+}
+
+/// A transferred copy, with the primary's word about it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Delivery {
+    pub copy: Received,
+    /// `None` from a primary of a release without markers.
+    pub position: Option<Position>,
+    pub gaps: Gaps,
+    /// The owner's unused order to give up the files of this follower.
+    pub discard: Option<u64>,
+}
+
+/// A copy that waits for the parts of the siblings.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Staged {
+    pub round: Round,
+    pub delivery: Delivery,
 }
 
 impl State {

@@ -9,6 +9,7 @@ mod identity;
 mod moments;
 mod older;
 mod release;
+mod siblings;
 mod snapshots;
 mod status;
 mod unchanged;
@@ -65,6 +66,7 @@ impl Site {
         Primary::start_with(
             self.paths.clone(),
             ([127, 0, 0, 1], 0).into(),
+            None,
             None,
             MAX_PAUSE,
         )

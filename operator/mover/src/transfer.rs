@@ -8,7 +8,6 @@ use rustic_core::{FileType, Id};
 
 use crate::{
     Paths,
-    apply::Delivery,
     backend::Files,
     gaps::Gaps,
     handshake,
@@ -19,7 +18,7 @@ use crate::{
     overwrite::{self, Offer},
     problem::{self, Cause},
     protocol::{Call, Reply, Request},
-    state::Received,
+    state::{Delivery, Received, Round},
     store::Store,
 };
 
@@ -33,6 +32,7 @@ pub(crate) fn transfer(
     source: &str,
     paths: &Paths,
     is_last: bool,
+    round: Option<&Round>,
 ) -> Result<Delivery> {
     let secret = handshake::read_secret(&paths.secret_file)?;
     let stream = net::dial(source)
@@ -70,8 +70,9 @@ pub(crate) fn transfer(
         parent: parent.map(|copy| copy.snapshot),
         is_last,
         keeps_gaps: true,
+        round: round.map(|round| round.id),
     };
-    let as_of = SystemTime::now();
+    let as_of = round.map_or_else(SystemTime::now, |round| round.as_of);
     link.send(&request, &[]).context(Cause::Interrupted)?;
     let (snapshot, position, gaps) = serve(&link, &store.files)?;
     Ok(Delivery {

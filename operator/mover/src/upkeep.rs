@@ -117,11 +117,12 @@ fn rebuild_index(store: &Store) -> Result<()> {
         .map_err(of_rustic)
 }
 
-/// Removes every snapshot but the last good copy, the pending copy, the last incomplete copy and the older copies.
+/// Removes every snapshot but the last good copy, the pending copy, the staged copy, the last incomplete copy and the older copies.
 fn forget(store: &Store) -> Result<()> {
     let state = store.state();
     for (id, _) in store.files.list(FileType::Snapshot)? {
-        let mut current = [state.good, state.pending, state.incomplete]
+        let staged = state.staged.as_ref().map(|staged| staged.delivery.copy);
+        let mut current = [state.good, state.pending, state.incomplete, staged]
             .into_iter()
             .flatten();
         if current.all(|copy| copy.snapshot != id)

@@ -23,6 +23,7 @@ impl Source {
             site.paths.clone(),
             listen,
             Some(snapshots.clone()),
+            None,
             MAX_PAUSE,
         );
         Self {
@@ -43,7 +44,7 @@ impl Source {
                 }
                 thread::yield_now();
             };
-            self.snapshots.answer(order.id, answer());
+            self.snapshots.answer(order.id, Some(answer()));
             copy.join().unwrap()
         });
         assert!(self.snapshots.orders().is_empty());

@@ -35,7 +35,7 @@ fn run(site: &Site, flags: &str) -> SocketAddr {
     };
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
-    thread::spawn(move || crate::run_with(arguments, listener));
+    thread::spawn(move || crate::run_with(arguments, listener, None));
     address
 }
 
