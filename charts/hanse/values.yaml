@@ -144,8 +144,9 @@ rbac:
   # policies, APIServices, and `list` on every kind. Warning: an author of workloads in a namespace that may have cluster-scoped
   # objects, in any cluster of this owner, can become cluster-admin here.
   operators: false
-  # Let workloads take over running applications with volumes in this cluster: docs/federate.md. It adds an admission policy for the
-  # namespaces with the label hanse.dev/source=allowed, and the rights to create pods there and to annotate ReplicaSets.
+  # Let workloads take over running applications with volumes or Roles in this cluster, and let it follow an application with Roles:
+  # docs/federate.md. It adds an admission policy, a webhook for the pods in namespaces with the label hanse.dev/source=allowed, and the
+  # rights to create and evict pods there, to annotate ReplicaSets, and to apply Roles that grant no more than workloads have.
   sources: false
   # Namespaces whose workloads may contain cluster-scoped objects here, in addition to the namespaces labelled hanse.dev/cluster-scoped=allowed.
   # ["*"] allows all. Never applies to guests.

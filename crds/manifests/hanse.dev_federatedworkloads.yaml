@@ -513,7 +513,7 @@ spec:
                     type: integer
                   mode:
                     default: Divided
-                    description: 'Placement mode. `Divided` (default): the replicas are divided among the hosts. `Duplicated`: every host runs all replicas. `Single`: one copy in one host, never two at the same time.'
+                    description: 'Placement mode. `Divided` (default): the replicas are divided among the hosts. `Duplicated`: every host runs all replicas. `Single`: one host runs the replicas that the manifests name, and never two hosts at the same time.'
                     enum:
                     - Divided
                     - Duplicated

@@ -65,6 +65,8 @@ pub const SOURCE_UPGRADING: &str = "SourceUpgrading";
 pub const SOURCE_NOT_CAPTURED: &str = "SourceNotCaptured";
 /// The reason of [`PROTECTED`] while some objects of an application exist in its source alone.
 pub const LEFT_BEHIND: &str = "LeftBehind";
+/// The reason of [`PROTECTED`] while the pods of a source lack their fences, or another member lacks a prerequisite of the application.
+pub const UNPREPARED: &str = "Unprepared";
 
 /// Reason of `Protected`: the host has yet to confirm a new follower or a shorter patience.
 pub const TERMS_PENDING: &str = "TermsPending";

@@ -154,7 +154,7 @@ async fn no_token_is_issued_for_a_foreign_account(fleet: &Fleet) -> Result<()> {
 }
 
 async fn missing_rights_are_named_and_heal_when_they_are_granted(fleet: &Fleet) -> Result<()> {
-    let remedy = "its operator lacks RBAC rights for Role (set the chart value `rbac.operators=true`) and Pod (add to the chart value \
+    let remedy = "its operator lacks RBAC rights for Role (set the chart value `rbac.sources=true`) and Pod (add to the chart value \
                   `rbac.extraKinds`)";
     fleet.create_namespaces(HOME, &["new", "edited"]).await?;
     let web = deployment("web", 1);

@@ -13,7 +13,7 @@ use hanse_operator::{
     backup, cluster,
     environment::Environment,
     fence, gateway,
-    ops::{probe, telemetry},
+    ops::{admission::AdmissionWebhook, probe, telemetry},
     peer::TcpNetwork,
     run::Operator,
     settings::{
@@ -161,12 +161,15 @@ async fn run(arguments: RunArguments) -> anyhow::Result<()> {
     let network = TcpNetwork {
         via: arguments.via(),
     };
-    let mut environment = Environment::of_this_machine(
-        network,
-        Some(client(arguments.kubeconfig.as_deref()).await?),
-    );
+    let client = client(arguments.kubeconfig.as_deref()).await?;
+    let mut environment = Environment::of_this_machine(network, Some(client.clone()));
     environment.build.raises_after = arguments.raise_level_after;
-    operate(arguments.settings()?, environment).await
+    let settings = arguments.settings()?;
+    if let Some(configuration) = arguments.admission_webhook {
+        let (owner, namespace) = (settings.owner.clone(), settings.namespace.clone());
+        tokio::spawn(AdmissionWebhook::new(client, owner, namespace, configuration).serve());
+    }
+    operate(settings, environment).await
 }
 
 /// Runs a voter without a cluster until it is asked to stop.

@@ -2,11 +2,12 @@
 //!
 //! - [`admin`]: probes and metrics over HTTP. [`readiness`]: whether the operator is ready, and what it waits for.
 //! - [`metrics`]: the metrics of the whole operator.
-//! - [`passes`]: what the fences of pods are told.
+//! - [`passes`]: what the fences of pods are told. [`admission`]: the webhook that adds fences to the pods of a source.
 //! - [`telemetry`]: the log.
 //! - [`notify`]: Events about workloads; failovers and halted rollouts also go to a [`webhook`].
 
 pub mod admin;
+pub mod admission;
 #[cfg(test)]
 mod fixture;
 pub mod metrics;

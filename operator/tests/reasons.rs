@@ -10,7 +10,8 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use hanse_crds::condition::{
-    LEFT_BEHIND, RECOVERING, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TERMS_PENDING, WRITES_SET_ASIDE,
+    LEFT_BEHIND, RECOVERING, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TERMS_PENDING, UNPREPARED,
+    WRITES_SET_ASIDE,
 };
 
 fn read(path: &str) -> String {
@@ -82,6 +83,7 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
             SOURCE_NOT_CAPTURED,
             SOURCE_UPGRADING,
             TERMS_PENDING,
+            UNPREPARED,
             WRITES_SET_ASIDE,
         ]
         .map(str::to_owned),

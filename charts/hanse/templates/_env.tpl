@@ -68,6 +68,10 @@
 - name: HANSE_HEARTBEAT
   value: {{ . | quote }}
 {{- end }}
+{{- if .Values.rbac.sources }}
+- name: HANSE_ADMISSION_WEBHOOK
+  value: {{ include "hanse.webhookName" . }}
+{{- end }}
 {{- with ((.Values.rollout).prometheus).url }}
 - name: HANSE_PROMETHEUS_URL
   value: {{ . | quote }}

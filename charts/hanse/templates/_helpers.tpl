@@ -125,3 +125,8 @@ runbook: {{ printf "docs/runbooks/%s.md" (index . 1) }}
 {{- define "hanse.podAnnotations" -}}
 {{- toYaml (merge (dict) (.Values.podAnnotations | default dict) (dict "linkerd.io/inject" "disabled")) }}
 {{- end }}
+
+{{/* The MutatingWebhookConfiguration that adds fences to the pods of sources. */}}
+{{- define "hanse.webhookName" -}}
+{{ include "hanse.clusterName" . | replace ":" "-" }}-fence
+{{- end }}

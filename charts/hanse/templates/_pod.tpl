@@ -54,6 +54,9 @@ spec:
         {{- end }}
         - name: admin
           containerPort: 7444
+        {{- if .Values.rbac.sources }}
+        - {name: webhook, containerPort: 7449}
+        {{- end }}
         {{- if (.Values.dns).zones }}
         - {name: dns, containerPort: 7453, protocol: UDP}
         - {name: dns-tcp, containerPort: 7453, protocol: TCP}

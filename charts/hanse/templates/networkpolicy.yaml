@@ -12,6 +12,11 @@ spec:
   # Outgoing connections are not restricted: other members can have any address, and no label selects the API server.
   policyTypes: [Ingress]
   ingress:
+    {{- if .Values.rbac.sources }}
+    # No label selects the API server.
+    - ports:
+        - {protocol: TCP, port: webhook}
+    {{- end }}
     {{- if (.Values.dns).zones }}
     - ports:
         - {protocol: UDP, port: 7453}

@@ -115,6 +115,13 @@ rules:
   - apiGroups: [autoscaling]
     resources: [horizontalpodautoscalers]
     verbs: [list, watch]
+  # The names that this cluster has for classes, and whether it has the prerequisites of a federated release.
+  - apiGroups: [storage.k8s.io, networking.k8s.io]
+    resources: [storageclasses, ingressclasses]
+    verbs: [list]
+  - apiGroups: [scheduling.k8s.io, node.k8s.io, rbac.authorization.k8s.io]
+    resources: [priorityclasses, runtimeclasses, clusterroles, clusterrolebindings]
+    verbs: [get]
   # To keep claims when their owner or a guest's namespace is removed.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
@@ -144,6 +151,15 @@ rules:
   - apiGroups: [apps]
     resources: [replicasets]
     verbs: [patch]
+  # To publish the certificates of the webhook that adds fences.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [{{ include "hanse.webhookName" . }}]
+    verbs: [patch]
+  # To capture and to remove the Roles of a release. The account that applies them has neither `escalate` nor `bind`.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [rolebindings, roles]
+    verbs: [get, list, watch, patch, delete]
   {{- end }}
   {{- if .Values.rbac.operators }}
   # Kubernetes lets nobody grant a right that they lack, except with `escalate` and `bind`.
@@ -179,17 +195,27 @@ rules:
   - apiGroups: [""]
     resources: [pods/log]
     verbs: [get]
-  # To replace a pod that is stuck on an old template, and for `kubectl hanse restart`.
+  # To replace a pod that is stuck on an old template, and for `kubectl hanse restart`. An annotation tells a mover of its new role.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [delete]
+    verbs: [delete, patch]
   {{- if .Values.rbac.sources }}
-  # For the dry run that tests a hold.
+  # For the dry runs that test a hold and a fence, and to restart the pods of a source within their disruption budgets.
   - apiGroups: [""]
-    resources: [pods]
+    resources: [pods, pods/eviction]
     verbs: [create]
+  # The rights that the Roles of applications usually grant: to find their peers, and to elect a leader.
+  - apiGroups: ["", discovery.k8s.io]
+    resources: [endpoints, endpointslices, events, pods]
+    verbs: [get, list, watch]
+  - apiGroups: ["", events.k8s.io]
+    resources: [events]
+    verbs: [create, update, patch]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, list, watch, create, update, patch, delete]
   {{- end }}
-  {{- if .Values.rbac.operators }}
+  {{- if or .Values.rbac.operators .Values.rbac.sources }}
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [rolebindings, roles]
     verbs: [get, list, watch, create, update, patch, delete]

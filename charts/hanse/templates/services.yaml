@@ -68,6 +68,9 @@ spec:
     - name: admin
       port: 7444
       targetPort: admin
+    {{- if .Values.rbac.sources }}
+    - {name: webhook, port: 443, targetPort: webhook}
+    {{- end }}
 {{- if (.Values.standby).replicas }}
 ---
 # What Prometheus scrapes of the standby. No other member connects to it.

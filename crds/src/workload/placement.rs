@@ -52,7 +52,7 @@ pub struct ScaledObject {
 #[serde(rename_all = "camelCase")]
 pub struct Placement {
     /// Placement mode. `Divided` (default): the replicas are divided among the hosts. `Duplicated`: every host runs all
-    /// replicas. `Single`: one copy in one host, never two at the same time.
+    /// replicas. `Single`: one host runs the replicas that the manifests name, and never two hosts at the same time.
     #[serde(default)]
     pub mode: PlacementMode,
     /// Number of replicas, 0 to 100000: the total for `Divided`, per host for `Duplicated`, at most 1 for `Single`.
@@ -260,7 +260,7 @@ pub enum PlacementMode {
     Divided,
     /// Every host runs all replicas.
     Duplicated,
-    /// One copy in one host, never two at the same time.
+    /// One host runs all replicas, and never two hosts at the same time.
     Single,
 }
 

@@ -58,6 +58,7 @@ mod inspect;
 mod ledger;
 mod metrics;
 mod objects;
+mod prerequisites;
 mod remove;
 mod restarts;
 mod round;
@@ -75,3 +76,4 @@ pub use metrics::RealizeMetrics;
 #[doc(hidden)]
 pub use objects::inventory::stored_permit;
 pub use run::run;
+pub use source::admission::with_fence;

@@ -185,6 +185,10 @@ pub struct RunArguments {
     /// Comma-separated HOST:PORT addresses at which pods in this cluster reach its operators' --admin-listen
     #[arg(long, env = "HANSE_FENCE_ASK", requires = "fence_image")]
     pub fence_ask: Option<String>,
+    /// Name of the `MutatingWebhookConfiguration` by which the pods of a source get their fences. The operator then serves that webhook on
+    /// port 7449
+    #[arg(long, env = "HANSE_ADMISSION_WEBHOOK", requires = "fence_image")]
+    pub admission_webhook: Option<String>,
     /// Apply namespaced objects by impersonating a service account that is bound to this cluster role in the workload's namespace only. If
     /// unset, the operator applies them with its own RBAC permissions
     #[arg(long, env = "HANSE_WORKLOAD_ROLE")]

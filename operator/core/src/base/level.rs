@@ -149,6 +149,9 @@ impl Level {
     /// The ledger remembers the former copies of data, and their owner may have them erased.
     pub const FORMER_COPIES: Self = Self(5);
 
+    /// The third edition: a `Single` runs several pods, its volumes may be on several nodes, and the pods of a source may have fences.
+    pub const WHOLE_RELEASES: Self = Self(5);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(5);
 

@@ -237,6 +237,13 @@ pub enum Command {
         /// The epoch of the tenure's terms.
         epoch: Epoch,
     },
+    /// Each pod in the issuer, the source of a workload, has a fence with a hard stop, and no pod without that fence can start there.
+    ConfirmFences {
+        /// Which workload.
+        workload: WorkloadKey,
+        /// The version of the workload whose pods the issuer has checked.
+        generation: Generation,
+    },
     /// The issuer's owner has a member of another owner delete the claims that a deleted workload left there.
     EraseCopy {
         /// Which workload.
@@ -478,6 +485,7 @@ impl Command {
                 ..
             } => (Lane::Member, Level::TENURES),
             Self::Lapse { .. } => (Lane::Leader, Level::TENURES),
+            Self::ConfirmFences { .. } => (Lane::Member, Level::WHOLE_RELEASES),
             Self::EraseCopy { .. } => (Lane::Member, Level::FORMER_COPIES),
             Self::Judge { .. } | Self::Steer { .. } => (Lane::Member, Level::ROLLOUTS),
             Self::Try { .. } => (Lane::Member, Level::TRIALS),

@@ -447,6 +447,13 @@ impl State {
                 self.confirm_terms(&issuer, &workload, epoch);
                 Ok(())
             }
+            Command::ConfirmFences {
+                workload,
+                generation,
+            } => {
+                self.confirm_fences(&issuer, &workload, generation);
+                Ok(())
+            }
             Command::EraseCopy { workload, member } => self.erase_copy(index, workload, member),
             Command::Lapse { tenures } => {
                 self.lapse(index, &tenures);

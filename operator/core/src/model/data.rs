@@ -12,12 +12,14 @@ mod cloudnative_pg;
 mod decision;
 mod driver;
 mod guard;
+mod mover;
 mod plain;
 mod pod_patch;
 mod quorum;
 mod routing;
 mod sample;
 mod saved_database;
+mod sets;
 mod snapshot;
 #[cfg(test)]
 mod tests;
@@ -32,15 +34,19 @@ pub use self::{
     clients::LocalName,
     decision::{Consents, DataDecision, Orders, Rewind},
     driver::{CustomKind, DATA_LABEL, Driver, Probe, Site},
-    guard::{DATA_NODE_LABEL, waits_for_a_node, with_running_guard},
+    guard::{has_other_store, waits_for_a_node, with_running_guard},
+    mover::{DATA_NODE_LABEL, is_mover, with_mover_beside},
     plain::{is_added_by_driver, plain_patch},
     pod_patch::with_running_database_fence,
     quorum::{LogPosition, Quorum, QuorumOrders},
     sample::{LogSample, Sample},
     saved_database::SavedDatabase,
+    sets::keep_claim_size,
     snapshot::{SNAPSHOT_LABEL, Snapshot},
 };
-pub(crate) use self::{decision::Choice, quorum::Duty};
+pub(crate) use self::{
+    decision::Choice, guard::Guard, mover::claim_names, quorum::Duty, sets::CLAIM_SIZES_ANNOTATION,
+};
 pub use crate::workload::TEMPLATE_CLAIM_ANNOTATION;
 use crate::{
     id::{Epoch, MemberName},

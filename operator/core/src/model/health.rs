@@ -288,6 +288,7 @@ pub fn report(
         endpoints: None,
         is_failing: false,
         uncaptured: None,
+        unprepared: None,
         copy: None,
         rollout: None,
         rolls_out: objects

@@ -74,6 +74,9 @@ pub struct PlacementReport {
     /// In the member of `spec.source`: the part of the application that the other members lack.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uncaptured: Option<Box<Uncaptured>>,
+    /// With `spec.source`: why a failover from or to this member would not work as specified, although its objects are applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unprepared: Option<Box<str>>,
 }
 
 /// Why the other members would not start the current version of a source's whole application. Each variant has the details in words.

@@ -27,8 +27,10 @@ pub fn cluster_wide_verbs(kind: &GroupKind, is_namespaced: bool) -> &'static [&'
 /// Names the kinds that an operator may not apply, and the chart values that allow them. `None` without any.
 pub fn missing<'a>(kinds: impl IntoIterator<Item = &'a GroupKind>) -> Option<String> {
     let (mut of_operators, mut others) = (Vec::new(), Vec::new());
+    let mut has_only_roles = true;
     for kind in kinds {
         if OPERATOR_GROUPS.contains(&kind.group.as_str()) {
+            has_only_roles &= ["Role", "RoleBinding"].contains(&kind.kind.as_str());
             of_operators.push(kind.kind.clone());
         } else {
             others.push(kind.to_string());
@@ -37,9 +39,12 @@ pub fn missing<'a>(kinds: impl IntoIterator<Item = &'a GroupKind>) -> Option<Str
     let mut parts = Vec::new();
     if !of_operators.is_empty() {
         let names = of_operators.join(", ");
-        parts.push(format!(
-            "{names} (set the chart value `rbac.operators=true`)"
-        ));
+        let value = if has_only_roles {
+            "sources"
+        } else {
+            "operators"
+        };
+        parts.push(format!("{names} (set the chart value `rbac.{value}=true`)"));
     }
     if !others.is_empty() {
         let names = others.join(", ");

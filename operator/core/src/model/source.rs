@@ -1,15 +1,20 @@
-//! The decisions about an application that another tool deploys: [`Selection`] turns its live objects into manifests, and [`Hold`]
-//! stops its pods without a change of these objects.
+//! The decisions about an application that another tool deploys: [`Selection`] turns its live objects into manifests, [`Hold`] stops its
+//! pods and [`Admission`] gives them fences, both without a change of these objects. [`Prerequisite`]s stay outside the manifests.
 
+mod admission;
 mod hold;
 mod left_behind;
+mod portable;
+mod prerequisites;
 mod selection;
 #[cfg(test)]
 mod tests;
 
 pub use self::{
-    hold::{HELD, Hold},
-    left_behind::stays_behind,
-    selection::{Capture, KINDS, Selection},
+    admission::Admission,
+    hold::{HELD, HOLD_LABEL, Hold},
+    left_behind::{is_incidental, stays_behind, stays_behind_beside},
+    prerequisites::{ALIASES_ANNOTATION, Classes, Prerequisite, REQUIRES_ANNOTATION},
+    selection::{Capture, KINDS, OWNED_KINDS, SHARED_ANNOTATION, Selection},
 };
 pub use crate::report::Uncaptured;

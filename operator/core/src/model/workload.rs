@@ -79,6 +79,7 @@ pub use audience::{Audience, HostOwners, MAX_OWNERS};
 pub use autoscale::Autoscaler;
 pub use bundle::{Bundle, Companion, MAX_COMPANIONS, WorkloadRef};
 pub use data::{Commit, Consistency, DataDriver, DataRules, Rejoin, Retention};
+pub(crate) use disruption::selects_labels;
 pub use error::SpecError;
 pub(crate) use failover::FAILBACK_AFTER;
 pub use failover::{Failover, OnDisconnect, SurgeWhen};
@@ -87,8 +88,8 @@ pub use fencing::{
     with_running_fences, without_fence,
 };
 pub(crate) use fencing::{
-    PAUSED_ANNOTATION, STORE_VOLUME, fence_container, fence_users, has_pods_to_spare, is_fence,
-    is_paused, stands_in_for,
+    PAUSED_ANNOTATION, STORE_VOLUME, add_fences, fence_container, fence_users, has_pods_to_spare,
+    is_fence, is_paused, stands_in_for,
 };
 pub use forwarding::{GATEWAY_LABEL, ServicePort, ServiceShape};
 pub use groups::is_in_every_namespace;
@@ -152,7 +153,7 @@ pub enum Mode {
     Divided,
     /// Every eligible member runs all replicas.
     Duplicated,
-    /// One replica on one member at a time, never two.
+    /// All replicas in one member at a time, never in two.
     Single,
 }
 
@@ -398,11 +399,7 @@ impl WorkloadSpec {
         let replicas = replicas.or(self.placement.replicas);
         let scalable = self.manifests.iter().filter(|it| it.is_scalable());
         // Format 1 accepted any count in the manifests of a `Single`, and ran one replica.
-        let most = if self.placement.mode == Mode::Single {
-            1
-        } else {
-            u32::MAX
-        };
+        let most = if self.runs_one_of_each() { 1 } else { u32::MAX };
         let mut counts: Share = scalable
             .map(|manifest| {
                 let count = self.count_of(manifest, replicas);
@@ -428,7 +425,7 @@ impl WorkloadSpec {
     }
 
     /// The replicas of one object: from the placement, or else its autoscaler, or else its manifest.
-    fn count_of(&self, manifest: &Manifest, replicas: Option<u32>) -> u32 {
+    pub(crate) fn count_of(&self, manifest: &Manifest, replicas: Option<u32>) -> u32 {
         let scales = self.placement.scales.as_ref();
         let autoscaler = self.autoscaler_of(&manifest.id());
         match replicas {
@@ -438,6 +435,11 @@ impl WorkloadSpec {
                 autoscaler.map_or(replicas, |it| replicas.min(it.max))
             }
             Some(_) | None => match autoscaler {
+                // The manifest of a source has the count that its autoscaler chose last.
+                Some(autoscaler) if self.source.is_some() && self.is_whole() => manifest
+                    .replicas()
+                    .unwrap_or(0)
+                    .clamp(autoscaler.min, autoscaler.max),
                 Some(autoscaler) => autoscaler.min,
                 None => manifest.replicas().unwrap_or(1),
             },
@@ -623,16 +625,12 @@ mod tests {
                 "the replicas of Deployment 'web' are decided by HorizontalPodAutoscaler 'web': set its limits, or \
                  `placement.replicas` to 0",
             ),
-            (
-                counts(&scaled, rules(Mode::Single, None)),
-                "mode 'Single' runs one replica of each object: `spec.maxReplicas` of HorizontalPodAutoscaler 'web' must \
-                 be 0 or 1, not 10",
-            ),
+            (counts(&scaled, rules(Mode::Single, None)), "1"),
             (counts(std::slice::from_ref(&config), divided(None)), "1"),
             (counts(&[config], divided(Some(2))), "2"),
             (
                 counts(&[deployment("web", 2)], rules(Mode::Single, None)),
-                "mode 'Single' runs one replica of each object: `spec.replicas` of Deployment 'web' must be 0 or 1, not 2",
+                "1",
             ),
             (
                 counts(&[deployment("web", 2)], rules(Mode::Single, Some(1))),
@@ -652,6 +650,26 @@ mod tests {
         for (found, expected) in cases {
             assert_eq!(found, expected);
         }
+    }
+
+    #[test]
+    fn a_single_runs_all_replicas_unless_an_earlier_release_has_stored_it() {
+        let edited = |replicas, stored: Option<&WorkloadSpec>| {
+            let manifests = vec![deployment("web", replicas)];
+            let mut spec =
+                WorkloadSpec::new(manifests, rules(Mode::Single, None), &shop()).unwrap();
+            spec.choose_edition(stored, Level::NEWEST);
+            (spec.level(), spec.counts().total())
+        };
+        assert_eq!(edited(1, None), (Level::FIRST, 1));
+        assert_eq!(edited(3, None), (Level::WHOLE_RELEASES, 3));
+        let of_format_1 =
+            WorkloadSpec::unchecked(vec![deployment("web", 3)], rules(Mode::Single, None)).unwrap();
+        assert_eq!(edited(3, Some(&of_format_1)), (Level::FIRST, 1));
+        assert!(matches!(
+            of_format_1.check(&shop()),
+            Err(SpecError::SingleCount { count: 3, .. })
+        ));
     }
 
     #[test]

@@ -216,6 +216,7 @@ impl Federation {
             endpoints: None,
             is_failing: false,
             uncaptured: None,
+            unprepared: None,
             causes: [].into(),
             copy: None,
             rollout: None,
@@ -616,7 +617,7 @@ fn a_member_without_the_rights_for_a_kind_is_excluded_with_the_chart_values_that
     federation.put_objects(objects, PlacementRules::new(Mode::Duplicated));
     let every = "every member that may host it runs it";
     assert_eq!(federation.step(), format!("acme-1 1 ({every})"));
-    let message = "its operator lacks RBAC rights for Role (set the chart value `rbac.operators=true`) and shop.example/Sale (add to \
+    let message = "its operator lacks RBAC rights for Role (set the chart value `rbac.sources=true`) and shop.example/Sale (add to \
                    the chart value `rbac.extraKinds`)";
     let name: MemberName = "acme-2".parse().unwrap();
     assert_eq!(

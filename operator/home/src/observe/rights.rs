@@ -143,19 +143,36 @@ async fn forbidden_kinds(
     Ok(forbidden)
 }
 
-/// The namespaced kinds that RBAC lets this operator list.
-pub(super) async fn listable_kinds(client: &Client) -> Result<Vec<ApiResource>, CallError> {
+/// A kind that this cluster serves, and this operator's rights for it.
+pub(super) struct ServedKind {
+    pub(super) resource: ApiResource,
+    pub(super) is_namespaced: bool,
+    pub(super) may_list: bool,
+    /// Whether workloads may contain it here.
+    pub(super) may_apply: bool,
+}
+
+/// All kinds of this cluster.
+pub(super) async fn served_kinds(client: &Client) -> Result<Vec<ServedKind>, CallError> {
     let rules = own_rules(client).await?.resource_rules;
     let discovery = bounded(Discovery::new(client.clone()).run_aggregated()).await?;
-    let resources = discovery
+    let mut kinds = Vec::new();
+    for (resource, capabilities) in discovery
         .groups()
-        .flat_map(ApiGroup::resources_by_stability);
-    let listable = resources.filter(|(resource, capabilities)| {
-        capabilities.scope == Scope::Namespaced
-            && capabilities.supports_operation(verbs::LIST)
-            && rules.iter().any(|rule| allows(rule, resource, verbs::LIST))
-    });
-    Ok(listable.map(|(resource, _)| resource).collect())
+        .flat_map(ApiGroup::resources_by_stability)
+    {
+        let may = |verb| {
+            capabilities.supports_operation(verb)
+                && rules.iter().any(|rule| allows(rule, &resource, verb))
+        };
+        kinds.push(ServedKind {
+            is_namespaced: capabilities.scope == Scope::Namespaced,
+            may_list: may(verbs::LIST),
+            may_apply: may(verbs::LIST) && may(verbs::WATCH),
+            resource,
+        });
+    }
+    Ok(kinds)
 }
 
 async fn is_allowed(

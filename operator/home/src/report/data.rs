@@ -248,6 +248,16 @@ fn with_current_copies(
             "a copy is at most {most} s behind in {members}; it is Live, so the copy of a database may not open: {}",
             remedies::for_consistency(key, &owned.spec, rules)
         )
+    } else if let Some(claim) = owned
+        .spec
+        .unpaused_claims()
+        .first()
+        .filter(|_| owned.spec.pauses_for_copies())
+    {
+        format!(
+            "a copy is at most {most} s behind in {members}; pods on several nodes share claim '{claim}', so its files are copied Live, \
+             just after the other claims"
+        )
     } else {
         format!("a copy is at most {most} s behind in {members}")
     };

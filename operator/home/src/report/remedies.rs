@@ -18,7 +18,7 @@ fn accepts(key: &WorkloadKey, spec: &WorkloadSpec, rules: DataRules) -> bool {
     changed.placement.mode = Mode::Single;
     rules.complete(&mut changed.failover);
     changed.data = Some(rules.into());
-    changed.check(&key.namespace).is_ok()
+    changed.check_draft(&key.namespace).is_ok()
 }
 
 /// For a workload without `spec.data`.
@@ -57,12 +57,14 @@ pub(super) fn for_consistency(
                 },
             )
     };
-    if may_use(Consistency::Paused) {
+    if may_use(Consistency::Paused) && spec.source.is_some() {
+        "run `kubectl hanse federate` again with `--restart`"
+    } else if may_use(Consistency::Paused) {
         "set `data.consistency: Paused`"
+    } else if may_use(Consistency::Snapshot) && spec.has_fences() {
+        "on storage with snapshots, set `data.consistency: Snapshot` and `failover.fencing: Sidecar`"
     } else if may_use(Consistency::Snapshot) {
         "on storage with snapshots, set `data.consistency: Snapshot`"
-    } else if spec.source.is_some() {
-        "Hanse can pause only an application that it deploys itself: see `kubectl hanse wrap --help`"
     } else {
         "give the database a workload of its own"
     }

@@ -39,6 +39,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
     cause::Wait,
+    data::keep_claim_size,
     health::{self, End, Health},
     id::{Digest, WorkloadKey},
     isolation::CLUSTER_SCOPED_LABEL,
@@ -178,6 +179,9 @@ impl Round<'_> {
         let mut kept: BTreeSet<ObjectId> = objects.iter().map(|built| built.id.clone()).collect();
         kept.extend(done.iter().chain(absent).cloned());
         self.prune_early(&kept).await;
+        if !self.prune_movers(&kept).await {
+            return;
+        }
         let is_applied = self.apply_stages(&objects, elsewhere).await
             && self.await_companions()
             && self.leave_namespaces().await;
@@ -349,6 +353,7 @@ impl Round<'_> {
         self.confine(&mut built).await?;
         if let Some(live) = &self.stores.live.get(&built.id) {
             self.leave_count(&mut built, live);
+            keep_claim_size(&mut built.object, live);
         }
         if injected::has_placeholder(&built.id, &built.object) {
             // Not from the watch: a stale object would let Hanse overwrite the injected value.
@@ -365,7 +370,9 @@ impl Round<'_> {
         self.busy = true;
         let BuiltObject { id, version, .. } = &built;
         let answer = match self.apply_fields(&built, &applying()).await {
-            Err(CallError::Immutable { .. }) if self.may_recreate(&built) => {
+            Err(CallError::Immutable { .. })
+                if self.may_recreate(&built) || self.changes_store(&built) =>
+            {
                 return self.recreate(id, version).await;
             }
             answer => answer?,

@@ -340,6 +340,13 @@ fn set_part(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) {
         .find(|autoscaler| autoscaler.id == manifest.id())
     {
         set_limits(object, share, autoscaler);
+        // The share of a source is the count that its autoscaler chose last, and no minimum.
+        if let Some([min, _]) = autoscaler.id.group_kind.limit_fields()
+            && spec.source.is_some()
+            && object["spec"][min].as_u64() > Some(autoscaler.min.into())
+        {
+            object["spec"][min] = Value::from(&manifest.object()["spec"][min]);
+        }
     }
     if let Some((field, pods)) = spec.disruptions_here(manifest, share) {
         entry(object, "spec").insert(field.into(), json!(pods));

@@ -1,7 +1,7 @@
 //! The work of a host for `spec.data`, beside applying the objects of the driver.
 //!
-//! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary takes no more writes. [`mover`] frees a
-//! node for an application that does not fit beside its mover. [`chores`] runs the two jobs that create objects of their own:
+//! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary takes no more writes. [`mover`] keeps
+//! each mover beside its application's pod. [`chores`] runs the two jobs that create objects of their own:
 //! [`snapshots`] for a mover, and [`saves`] for a database that rejoins. [`barrier`] keeps clients from a read-only database.
 
 mod barrier;
@@ -16,6 +16,7 @@ mod start;
 use hanse_core::id::WorkloadKey;
 use hanse_operator_member::cluster::agenda::Agenda;
 
+pub(super) use self::mover::Orders;
 use super::{
     source::Sources,
     state::{chore::Chore, copy::Target},

@@ -87,6 +87,17 @@ impl Write<'_> {
     }
 }
 
+/// A request about one pod.
+#[derive(Clone, Copy)]
+pub(crate) enum PodAction<'a> {
+    Delete,
+    /// Deletes it without a word from its node.
+    DeleteAtOnce,
+    /// Deletes it if its disruption budgets allow that.
+    Evict,
+    Merge(&'a Value),
+}
+
 /// The identity that the API server authorizes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Actor {
@@ -421,15 +432,40 @@ impl Objects {
 
     /// Deletes exactly this pod.
     pub(crate) async fn delete_pod(&self, pod: &Value, actor: Actor) -> Result<(), CallError> {
+        self.change_pod(pod, PodAction::Delete, actor).await
+    }
+
+    /// Changes a pod, unless it is gone.
+    pub(crate) async fn change_pod(
+        &self,
+        pod: &Value,
+        action: PodAction<'_>,
+        actor: Actor,
+    ) -> Result<(), CallError> {
         let field = |name: &str| pod["metadata"][name].as_str().unwrap_or_default();
-        let parameters = DeleteParams::default().preconditions(kube::api::Preconditions {
+        let exactly = DeleteParams::default().preconditions(kube::api::Preconditions {
             uid: Some(field("uid").to_owned()),
             resource_version: None,
         });
-        let pods = Request::new(Pod::url_path(&(), Some(field("namespace"))));
-        let mut request = pods
-            .delete(field("name"), &parameters)
-            .map_err(bad_request)?;
+        let (pods, name) = (
+            Request::new(Pod::url_path(&(), Some(field("namespace")))),
+            field("name"),
+        );
+        let request = match action {
+            PodAction::Delete => pods.delete(name, &exactly),
+            PodAction::DeleteAtOnce => pods.delete(name, &exactly.grace_period(0)),
+            PodAction::Merge(patch) => pods.patch(name, &merging(), &Patch::Merge(patch)),
+            PodAction::Evict => {
+                let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}, "deleteOptions": exactly});
+                pods.create_subresource(
+                    "eviction",
+                    name,
+                    &creating(),
+                    eviction.to_string().into_bytes(),
+                )
+            }
+        };
+        let mut request = request.map_err(bad_request)?;
         if actor == Actor::Applier {
             impersonate(request.headers_mut(), field("namespace")).map_err(bad_request)?;
         }

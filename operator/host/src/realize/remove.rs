@@ -204,6 +204,9 @@ impl Remover<'_> {
             // Before the first object loses its marks: afterwards nobody knows that it was to stay.
             namespace::keep(self.stores.client, &made).await?;
         }
+        if let Some(cause) = Box::pin(self.unfence_source(key, &inventory, removal)).await? {
+            return Ok(vec![cause.into()]);
+        }
         Box::pin(self.make_plain(key, &inventory, removal)).await?;
         let removed = remove(self.stores.objects, key, &terms, &mut inventory, &all).await;
         // The next round of this removal needs no state but its certificate.

@@ -24,12 +24,13 @@ use super::{
         verify::{Refusal, Verified, verify},
     },
     bundles::Bundles,
-    data::Copies,
+    data::{Copies, Orders},
     gates::Gates,
     guests::{Guests, admission::Unadmitted},
     inputs::Inputs,
     ledger::LOOK_AGAIN,
     objects::inventory::Inventory,
+    prerequisites::Prerequisites,
     remove::{Remover, stop::Stopper},
     restarts::{Restarts, ordered_objects},
     source::Sources,
@@ -57,6 +58,7 @@ pub(super) struct Rounds<'a> {
     pub(super) tenures: &'a Tenures<'a>,
     pub(super) stopper: &'a Stopper<'a>,
     pub(super) gates: &'a Gates<'a>,
+    pub(super) prerequisites: &'a Prerequisites<'a>,
     pub(super) restarts: &'a Restarts<'a>,
     pub(super) remover: &'a Remover<'a>,
     pub(super) bundles: &'a Bundles<'a>,
@@ -178,13 +180,30 @@ impl Rounds<'_> {
         let (mut copy_target, chore) = (Target::of(&verified), Chore::of(&verified));
 
         let mut built = build(verified);
-        self.copies.free_the_node(&mut built).await;
+        let Ok(checked) = Box::pin(self.prerequisites.check(&mut built)).await else {
+            return Next::Retry;
+        };
+        if checked.must_wait {
+            let findings = Findings {
+                waiting: checked.missing.clone().map(Into::into),
+                unprepared: checked.missing.clone(),
+                ..Findings::default()
+            };
+            self.reporter
+                .applied(key, placement, &findings, warnings)
+                .await;
+            return checked.next();
+        }
+        Box::pin(self.copies.place_movers(&mut built)).await;
         if let Some(target) = &mut copy_target {
             self.copies
                 .keep_barrier(&mut built, self.stores.live, target);
         }
         let source = Box::pin(self.sources.prepare(&mut built)).await;
+        let orders = Orders::of(&built);
         let mut findings = Box::pin(self.host.apply(built)).await;
+        let movers_due = Box::pin(self.copies.tell_movers(key, orders)).await;
+        findings.unprepared.clone_from(&checked.missing);
         let is_source = source.is_some();
         let source_due = Box::pin(self.sources.finish(key, source, &mut findings)).await;
 
@@ -199,9 +218,10 @@ impl Rounds<'_> {
 
         let ended = tasks::newly_ended(self.stores.live, key, placement, &tasks);
         if let Err(next) = Box::pin(self.conclude(slice, key, placement, ended)).await {
-            return next;
+            return next.sooner(movers_due);
         }
-        source_due.or(report_due.or(stuck_due).sooner(names_due))
+        let due = source_due.or(report_due.or(stuck_due).sooner(names_due));
+        due.sooner(movers_due).sooner(checked.next())
     }
 
     /// Resolves the targets of the workload's host names. No watch shows a new address in DNS, or that an ACME challenge has expired.

@@ -33,6 +33,7 @@ use super::{
         Objects, autoscalers::Autoscalers, inventories::Inventories, live::Live,
         pod_lists::PodLists, waits::Waits,
     },
+    prerequisites::Prerequisites,
     remove::{Remover, stop::Stopper, strays::ask_about_strays},
     restarts::Restarts,
     round::Rounds,
@@ -119,6 +120,10 @@ async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &Cancellat
             reporter,
             checks: Agenda::new(),
             http: OnceLock::new(),
+        },
+        prerequisites: &Prerequisites {
+            stores,
+            classes: Mutex::default(),
         },
         restarts: &Restarts { stores },
         remover: &Remover {

@@ -1,22 +1,26 @@
 //! The round of a workload in its source, where another tool deploys the objects of its manifests.
 //!
 //! Hanse only labels these objects, so that the watches and the gateway see them. It applies the objects of the data driver, and holds
-//! the pods of a `Single` while another member may run the workload.
+//! the pods of a `Single` while another member may run the workload. [`fences`] gives these pods their fences, through [`admission`].
+
+pub(super) mod admission;
+mod fences;
 
 use std::{collections::BTreeMap, time::Duration};
 
 use hanse_core::{
-    data::{DATA_LABEL, Role},
+    data::{Role, is_mover},
     id::WorkloadKey,
-    source::Hold,
+    source::{Admission, Hold},
     state::{Keep, Removal},
     workload::SOURCE_LABEL,
 };
 use hanse_crds::names;
 use hanse_operator_member::cluster::{CallError, Cluster, agenda::Next, allows_sources};
-use kube::{ResourceExt as _, api::ListParams};
+use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
+use self::fences::Fencing;
 use super::{
     build::Built,
     ledger::LOOK_AGAIN,
@@ -35,9 +39,11 @@ use super::{
 };
 
 /// The kinds without a health or an address.
-const PASSIVE_KINDS: [&str; 4] = [
+const PASSIVE_KINDS: [&str; 6] = [
     "ConfigMap",
     "PersistentVolumeClaim",
+    "Role",
+    "RoleBinding",
     "Secret",
     "ServiceAccount",
 ];
@@ -52,6 +58,7 @@ pub(super) struct Sources<'a> {
 /// The state of a source before the round's objects are applied.
 pub(super) struct Prepared {
     observed: Observed,
+    fencing: Option<Fencing>,
     /// The cause of a wait, or the error.
     pending: Result<Option<String>, CallError>,
 }
@@ -88,7 +95,14 @@ impl Sources<'_> {
                     .to_owned(),
             )
         });
+        let admission = verified
+            .fence()
+            .map(|fence| Admission::new(key, spec, fence.image, fence.key));
+        let fencing = admission
+            .as_ref()
+            .map(|admission| Fencing::of(verified, admission));
         let observed = Observed {
+            admission,
             objects: versioned.collect(),
             runs: !verified.placement().prepared,
             hold: verified.is_single().then(|| Hold::of(spec)),
@@ -96,9 +110,9 @@ impl Sources<'_> {
         };
         let serves = verified.placement().role.is_some_and(Role::serves);
         built.verified.set_observed(observed.clone());
-        let mut pending = self.observe(key, &observed, built).await;
+        let mut pending = self.observe(key, &observed).await;
         if let Ok(cause) = pending {
-            pending = self.stop_harmful_mover(built, serves, cause).await;
+            pending = self.stop_harmful_movers(built, serves, cause).await;
         }
         // A follower's mover would overwrite the files of running pods, and copies need a hold that works.
         if !matches!(pending, Ok(None)) && (observed.runs || !serves) {
@@ -106,46 +120,60 @@ impl Sources<'_> {
                 .done
                 .extend(built.objects.drain(..).map(|object| object.id));
         }
-        Some(Prepared { observed, pending })
+        Some(Prepared {
+            observed,
+            fencing,
+            pending,
+        })
     }
 
-    /// Stops a mover that keeps a deleted claim alive, or that follows while the hold is unproven. Returns the cause of the round's wait.
-    async fn stop_harmful_mover(
+    /// Stops each mover that keeps a deleted claim alive, or that follows while the hold is unproven. Returns the cause of the round's wait.
+    async fn stop_harmful_movers(
         &self,
         built: &Built<'_>,
         serves: bool,
         cause: Option<String>,
     ) -> Result<Option<String>, CallError> {
-        let Some(mover) = built.objects.iter().find(|built| is_mover(&built.object)) else {
+        let movers: Vec<_> = built
+            .objects
+            .iter()
+            .filter(|built| is_mover(&built.object))
+            .collect();
+        let Some(first) = movers.first() else {
             return Ok(cause);
         };
-        let volumes = mover.object["spec"]["template"]["spec"]["volumes"]
-            .as_array()
-            .cloned()
-            .unwrap_or_default();
-        let claims = claims::list(self.stores.objects, &mover.id.namespace)
+        let claims = claims::list(self.stores.objects, &first.id.namespace)
             .await?
             .into_iter();
-        let mut deleted = claims.filter_map(|claim| claim.deletion_timestamp.and(claim.name));
-        let deleted = deleted.find(|name| {
-            volumes
-                .iter()
-                .any(|volume| volume["persistentVolumeClaim"]["claimName"] == *name)
-        });
-        let live = self.stores.live.get(&mover.id);
-        let runs = live.is_some_and(|live| live["spec"]["replicas"] != 0);
-        if runs && (deleted.is_some() || cause.is_some() && !serves) {
-            let (objects, stop) = (self.stores.objects, json!({"spec": {"replicas": 0}}));
-            objects.merge(&mover.id, &mover.version, &stop).await?;
+        let deleted: Vec<_> = claims
+            .filter_map(|claim| claim.deletion_timestamp.and(claim.name))
+            .collect();
+        let mut awaited = None;
+        for mover in movers {
+            let mut volumes = mover.object["spec"]["template"]["spec"]["volumes"]
+                .as_array()
+                .into_iter()
+                .flatten();
+            let kept = volumes.find_map(|volume| {
+                deleted
+                    .iter()
+                    .find(|name| volume["persistentVolumeClaim"]["claimName"] == **name)
+            });
+            let live = self.stores.live.get(&mover.id);
+            let runs = live.is_some_and(|live| live["spec"]["replicas"] != 0);
+            if runs && (kept.is_some() || cause.is_some() && !serves) {
+                let (objects, stop) = (self.stores.objects, json!({"spec": {"replicas": 0}}));
+                objects.merge(&mover.id, &mover.version, &stop).await?;
+            }
+            awaited = awaited.or(kept);
         }
-        Ok(cause.or_else(|| deleted.map(|name| format!("the deletion of claim '{name}'"))))
+        Ok(cause.or_else(|| awaited.map(|name| format!("the deletion of claim '{name}'"))))
     }
 
     async fn observe(
         &self,
         key: &WorkloadKey,
         observed: &Observed,
-        built: &mut Built<'_>,
     ) -> Result<Option<String>, CallError> {
         let objects = self.stores.objects;
         let namespace = &observed.namespace;
@@ -166,7 +194,6 @@ impl Sources<'_> {
             return Ok(None);
         };
         bind(&objects.bindings, self.stores.cluster, namespace).await?;
-        self.place_mover(&holder, built).await?;
         if observed.runs {
             holder.test().await
         } else {
@@ -199,50 +226,6 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Moves the mover to the node of the application's pod, to which a `ReadWriteOnce` volume has to be attached.
-    async fn place_mover(
-        &self,
-        holder: &Holder<'_>,
-        built: &mut Built<'_>,
-    ) -> Result<(), CallError> {
-        let serves = built.verified.placement().role.is_some_and(Role::serves);
-        let Some(mover) = built
-            .objects
-            .iter_mut()
-            .find(|built| serves && is_mover(&built.object))
-        else {
-            return Ok(());
-        };
-        let running = self.stores.live.get(&mover.id).unwrap_or_default();
-        let before = &running["spec"]["template"]["spec"]["affinity"]["nodeAffinity"];
-        let movers = ListParams::default().labels(&format!("{DATA_LABEL}={}", holder.key.id()));
-        let movers = self.stores.objects.pods(holder.namespace, &movers).await?;
-        let mut pods = holder.pods().await?;
-        pods.retain(|pod| {
-            pod["metadata"]["deletionTimestamp"].is_null() && holder.hold.is_mounted_by(pod)
-        });
-        let node = pods.iter().find_map(|pod| pod["spec"]["nodeName"].as_str());
-        let wanted = match node.filter(|node| {
-            movers
-                .iter()
-                .all(|mover| mover["spec"]["nodeName"] != *node)
-        }) {
-            Some(node) => {
-                let term = json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]});
-                json!({"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}})
-            }
-            None if before.is_null() => return Ok(()),
-            None => before.clone(),
-        };
-        if wanted != *before {
-            self.stores.workloads.with(holder.key, |state| {
-                state.record.as_mut()?.objects.remove(&mover.id)
-            });
-        }
-        mover.object["spec"]["template"]["spec"]["affinity"]["nodeAffinity"] = wanted;
-        Ok(())
-    }
-
     /// Opens the hold of a source that is to run, and adds the source's wait to `findings`. Only a source is `prepared`.
     pub(super) async fn finish(
         &self,
@@ -252,24 +235,51 @@ impl Sources<'_> {
     ) -> Next {
         let Some(Prepared {
             observed,
+            fencing,
             mut pending,
         }) = prepared
         else {
             return Next::Done;
         };
-        let may_run = observed.runs && self.stores.ledger.holds_lease();
         if let Some(holder) = self
             .holder(key, &observed)
-            .filter(|_| may_run && matches!(pending, Ok(None)))
+            .filter(|_| matches!(pending, Ok(None)))
         {
-            pending = holder.open(findings.is_empty()).await;
+            pending = self
+                .run_pods(&holder, &observed, fencing.as_ref(), findings)
+                .await;
         }
         match pending {
-            Ok(None) => return Next::After(CHECK_EVERY),
+            Ok(None) if findings.unprepared.is_none() => return Next::After(CHECK_EVERY),
+            Ok(None) => return Next::After(fences::CHECK_EVERY),
             Ok(cause) => findings.waiting = cause.map(Into::into),
             Err(error) => findings.refuse("source".to_owned(), &error),
         }
         Next::After(2 * LOOK_AGAIN)
+    }
+
+    /// Lets the application's pods start, and with their fences. Returns the cause of a wait.
+    async fn run_pods(
+        &self,
+        holder: &Holder<'_>,
+        observed: &Observed,
+        fencing: Option<&Fencing>,
+        findings: &mut Findings,
+    ) -> Result<Option<String>, CallError> {
+        let are_movers_ready = findings.is_empty();
+        findings.unprepared = fences::require(holder, fencing, are_movers_ready).await?;
+        if !observed.runs || !self.stores.ledger.holds_lease() {
+            return Ok(None);
+        }
+        // Only a guard keeps a pod from the volumes of a mover that has yet to learn its new role.
+        let is_prepared = findings.unprepared.is_none();
+        let pending = holder.open(are_movers_ready && is_prepared).await?;
+        if let Some(fencing) = fencing.filter(|_| is_prepared && pending.is_none()) {
+            findings.unprepared = self
+                .replace_unfenced(holder, fencing, are_movers_ready)
+                .await?;
+        }
+        Ok(pending)
     }
 
     /// Holds the pods of a `Single` that another member may start. Returns the cause of a wait.
@@ -304,7 +314,8 @@ impl Sources<'_> {
         observed: &Observed,
         removal: Removal,
     ) -> Result<Option<String>, CallError> {
-        if let Some(holder) = self.holder(key, observed) {
+        if let Some(mut holder) = self.holder(key, observed) {
+            holder.has_fences = false;
             let pending = match (removal.deleted, removal.keep) {
                 (false, _) => holder.close(true).await?,
                 (true, Keep::Everything) => None,
@@ -335,12 +346,9 @@ impl Sources<'_> {
             key,
             namespace: &observed.namespace,
             hold: observed.hold.as_ref()?,
+            has_fences: observed.admission.is_some(),
         })
     }
-}
-
-fn is_mover(object: &Value) -> bool {
-    !object["spec"]["selector"]["matchLabels"][DATA_LABEL].is_null()
 }
 
 /// The applier gets its rights with its first object, and the hold comes before that object.

@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use hanse_core::{
     health::Rules,
-    id::{Generation, WorkloadKey},
+    id::{Digest, Generation, WorkloadKey},
     state::Removal,
 };
 use parking_lot::Mutex;
@@ -38,6 +38,8 @@ pub(super) struct WorkloadState {
     pub(super) copy: Option<Box<Watched>>,
     chore: Option<Box<Progress>>,
     pub(super) unschedulable: Option<Unschedulable>,
+    pub(super) told: Option<Told>,
+    pub(super) missing: Option<Box<Missing>>,
     /// The removal under way, which needs no further certificate.
     pub(super) certified_removal: Option<Removal>,
 }
@@ -47,6 +49,24 @@ pub(super) struct WorkloadState {
 pub(super) struct Unschedulable {
     pub(super) since: Instant,
     pub(super) is_away: bool,
+}
+
+/// The orders that the movers were told last.
+#[derive(Clone, Copy)]
+pub(super) struct Told {
+    pub(super) orders: Digest,
+    /// When they are told once more.
+    pub(super) again: Option<Instant>,
+}
+
+/// The result of the last search for the prerequisites of a version.
+#[derive(Clone)]
+pub(super) struct Missing {
+    pub(super) generation: Generation,
+    pub(super) searched: Instant,
+    pub(super) lacks_storage: bool,
+    /// Each missing object with its remedy.
+    pub(super) words: Option<String>,
 }
 
 /// The states of all workloads, under one lock. A closure that gets a state must not call these methods.

@@ -42,6 +42,7 @@ fn reported(host: HostStanding, phase: PlacementPhase, message: &str) -> HostSta
         endpoints: None,
         is_failing: false,
         uncaptured: None,
+        unprepared: None,
         causes: [].into(),
         copy: None,
         rollout: None,

@@ -496,6 +496,7 @@ fn expected(
             copy.older.truncate(hanse_core::data::MAX_OLDER_COPIES);
         }
         report.scaled_by = report.scaled_by.as_deref().map(bounded);
+        report.unprepared = report.unprepared.as_deref().map(|why| bounded(why).into());
         (workload, report)
     })
 }
@@ -531,6 +532,7 @@ mod tests {
             endpoints: None,
             is_failing: false,
             uncaptured: None,
+            unprepared: None,
             causes: [].into(),
             copy: None,
             rollout: None,

@@ -91,6 +91,7 @@ mod tests {
                 endpoints: None,
                 is_failing: false,
                 uncaptured: None,
+                unprepared: None,
                 causes: [].into(),
                 copy: None,
                 rollout: None,

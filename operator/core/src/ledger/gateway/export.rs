@@ -79,7 +79,7 @@ impl Export {
             }
             services.insert(service.name, (shape, hosts));
         }
-        if let Some((name, shape)) = workload.spec.source_service(key) {
+        for (name, shape) in workload.spec.source_services(key) {
             let source = workload.lineage.as_ref().map(|it| it.source.clone());
             let hosts = source.filter(|it| state.is_allowed_host(key, it));
             services.insert(name, (shape, hosts.into_iter().collect()));

@@ -171,6 +171,7 @@ impl State {
             // An attestation counts only for its issuer, and only if the ledger awaits it.
             | Command::Attest { .. }
             | Command::ConfirmTerms { .. }
+            | Command::ConfirmFences { .. }
             | Command::ConfirmRemoval { .. } => Permission::of(true, "", ""),
         }
     }

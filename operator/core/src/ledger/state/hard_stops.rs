@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::{Rejection, State, Workload};
 use crate::{
-    id::{Epoch, MemberName, WorkloadKey},
+    id::{Epoch, Generation, MemberName, WorkloadKey},
+    source::Hold,
     workload::WorkloadSpec,
 };
 
@@ -20,7 +21,25 @@ impl Workload {
             let gets_hard_stop = spec.stops_hard() && !it.spec.stops_hard();
             it.longest_grace.max(gets_hard_stop.into())
         });
-        before.max(spec.grace_seconds())
+        before
+            .max(spec.grace_seconds())
+            .max(Self::grace_of_unfenced_pods(earlier, spec))
+    }
+
+    /// The pods in a source are older than the version that first names them, so they have no fence yet.
+    fn grace_of_unfenced_pods(earlier: Option<&Self>, spec: &WorkloadSpec) -> u32 {
+        let earlier = earlier.filter(|row| !row.removed);
+        let is_known =
+            |row: &Self| !row.has_data_in_source() || Hold::of(&row.spec) == Hold::of(spec);
+        if spec.source.is_none() || !spec.stops_hard() || earlier.is_some_and(is_known) {
+            return 0;
+        }
+        spec.grace_seconds_of_pods().max(1)
+    }
+
+    fn has_data_in_source(&self) -> bool {
+        let lineage = self.lineage.as_ref();
+        lineage.is_some_and(|lineage| self.spec.has_source_in(&lineage.source))
     }
 }
 
@@ -60,11 +79,35 @@ impl State {
             .is_some_and(Workload::stops_hard)
     }
 
+    /// Begins the hard stop of a source. A confirmation that is late, or by another member, changes nothing.
+    pub(super) fn confirm_fences(
+        &mut self,
+        host: &MemberName,
+        key: &WorkloadKey,
+        generation: Generation,
+    ) {
+        let is_current = |row: &Workload| {
+            row.generation == generation && row.spec.has_source_in(host) && row.spec.stops_hard()
+        };
+        if self.workloads.get(key).is_some_and(is_current)
+            && self.placements.get(key, host).is_some()
+            && self.holds_lease(host)
+            && let Some(row) = self.workloads.get_mut(key)
+        {
+            row.longest_grace = 0;
+        }
+    }
+
     /// Forgets the grace periods of earlier versions of a workload with a hard stop, if no host has anything of it that could run.
     pub(super) fn forget_grace_periods(&mut self, workload: &WorkloadKey) {
         let may_run =
             self.placements.has(workload) || self.removals.of(workload).any(|(_, it)| !it.idle);
-        let is_outdated = |row: &Workload| row.spec.stops_hard() && row.longest_grace > 0;
+        // The pods of a source run before their first placement.
+        let is_outdated = |row: &Workload| {
+            row.spec.stops_hard()
+                && row.longest_grace > 0
+                && (!row.has_data_in_source() || self.handover(workload).is_some())
+        };
         if !may_run
             && self.workloads.get(workload).is_some_and(is_outdated)
             && let Some(row) = self.workloads.get_mut(workload)

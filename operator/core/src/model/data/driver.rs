@@ -149,20 +149,34 @@ impl WorkloadSpec {
         })
     }
 
-    /// The name and the shape of the Service that leads to the source of its data.
-    pub(crate) fn source_service(&self, key: &WorkloadKey) -> Option<(String, ServiceShape)> {
-        let driver = self.driver()?;
-        let (name, selector) = (driver.endpoint)(self, key);
-        let port = ServicePort {
+    /// The name of each Service that leads to the source of its data, and the labels of the pod behind that Service.
+    #[must_use]
+    pub fn data_endpoints(&self, key: &WorkloadKey) -> Vec<(String, Value)> {
+        match self.data.as_ref().map(|data| data.driver) {
+            Some(DataDriver::Volumes) if self.is_whole() => {
+                let sets = self.volume_sets();
+                sets.iter().map(|set| set.endpoint(key)).collect()
+            }
+            Some(driver) => vec![(driver.declaration().endpoint)(self, key)],
+            None => Vec::new(),
+        }
+    }
+
+    /// The same Services, each with its shape.
+    pub(crate) fn source_services(&self, key: &WorkloadKey) -> Vec<(String, ServiceShape)> {
+        let ports = Vec::from_iter(self.driver().map(|driver| ServicePort {
             name: String::new(),
             port: driver.port,
             target_port: None,
+        }));
+        let with_shape = |(name, selector): (String, Value)| {
+            let (selector, ports) = (selector.into(), ports.clone());
+            (name, ServiceShape { selector, ports })
         };
-        let shape = ServiceShape {
-            selector: selector.into(),
-            ports: vec![port],
-        };
-        Some((name, shape))
+        self.data_endpoints(key)
+            .into_iter()
+            .map(with_shape)
+            .collect()
     }
 
     /// The author's health rules, then the rule of the data driver.
@@ -202,8 +216,11 @@ impl Site<'_> {
             (driver.patch)(manifest, &mut object, self);
             obey(object)
         });
-        let shared = [self.secret(driver), self.service(driver)];
-        let added = shared.into_iter().chain((driver.add)(self));
+        let mut added = vec![self.secret(driver)];
+        for (name, selector) in self.spec.data_endpoints(self.key) {
+            added.push(self.service(driver, &name, selector));
+        }
+        let added = added.into_iter().chain((driver.add)(self));
         Ok((
             patched.collect::<Result<_, _>>()?,
             added.map(obey).collect::<Result<_, _>>()?,
@@ -218,8 +235,7 @@ impl Site<'_> {
         })
     }
 
-    fn service(&self, driver: &Driver) -> Value {
-        let (name, mut selector) = (driver.endpoint)(self.spec, self.key);
+    fn service(&self, driver: &Driver, name: &str, mut selector: Value) -> Value {
         if !self.role.serves() {
             selector[ELSEWHERE_LABEL] = json!("true");
         }

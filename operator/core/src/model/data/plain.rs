@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{
     cloudnative_pg::{DRIVER, FIRST_COPY, SOURCE},
     driver::{DATA_LABEL, object_name},
-    guard::{DATA_NODE_LABEL, REQUIRED, beside},
+    mover::{DATA_NODE_LABEL, PREFERRED, REQUIRED, beside},
     pod_patch::{self, POD_PATCH},
     routing::{CLOSED, REJECT},
 };
@@ -17,7 +17,7 @@ use crate::{
 /// Whether the object of this name only serves the copies of the workload's data.
 #[must_use]
 pub fn is_added_by_driver(name: &str, workload: &WorkloadKey) -> bool {
-    name == object_name(workload)
+    name.starts_with(&object_name(workload))
 }
 
 /// The JSON merge patch after which `object` runs without Hanse; `None` if it does so already. It is meant for the primary alone: a copy
@@ -54,12 +54,19 @@ fn plain_template(pod: &Value, workload: &WorkloadKey) -> Option<Value> {
     let added_terms = [DATA_NODE_LABEL, DATA_LABEL].map(|label| beside(label, &workload.id()));
     let terms = &pod["affinity"]["podAffinity"][REQUIRED];
     let own_terms = without(terms, |term| added_terms.contains(term));
+    let wishes = without(&pod["affinity"]["podAffinity"][PREFERRED], |wish| {
+        wish["podAffinityTerm"]["labelSelector"]["matchLabels"][DATA_LABEL] == workload.id()
+    });
+    let mut affinity = json!({REQUIRED: own_terms});
+    if wishes != pod["affinity"]["podAffinity"][PREFERRED] {
+        affinity[PREFERRED] = wishes;
+    }
     if containers == pod["initContainers"] && own_terms == *terms {
         return None;
     }
     Some(json!({
         "metadata": {"labels": {DATA_NODE_LABEL: null}, "annotations": {PAUSED_ANNOTATION: null}},
-        "spec": {"initContainers": containers, "volumes": without(&pod["volumes"], is_store), "affinity": {"podAffinity": {REQUIRED: own_terms}}},
+        "spec": {"initContainers": containers, "volumes": without(&pod["volumes"], is_store), "affinity": {"podAffinity": affinity}},
     }))
 }
 

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use super::{Duty, LogPosition, MAX_OLDER_COPIES, OlderCopy, Probe, QuorumOrders};
+use super::{Duty, KeptFor, LogPosition, MAX_OLDER_COPIES, OlderCopy, Probe, QuorumOrders};
 use crate::id::Epoch;
 
 /// The longest problem, in characters.
 const MAX_PROBLEM: usize = 300;
+
+/// The time in which the movers of one member begin to save their files for one order. The mover has the same bound.
+const SAVED_WITHIN_SECONDS: u64 = 600;
 
 /// One answer of a pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -94,6 +97,46 @@ impl Probe {
                 .problem
                 .and_then(|name| message(series(metrics, name)?)),
         }
+    }
+}
+
+impl Sample {
+    /// The sample of a copy that consists of this set of volumes and `other`. The copy is only as good as its worst set.
+    #[must_use]
+    pub fn with_set(mut self, other: Self) -> Self {
+        self.age = self.age.zip(other.age).map(|(own, other)| own.max(other));
+        self.handover = self.handover.filter(|_| self.handover == other.handover);
+        self.problem = match (self.problem, other.problem) {
+            (Some(own), Some(other)) if !own.contains(&other) => Some(
+                format!("{own}; {other}")
+                    .chars()
+                    .take(2 * MAX_PROBLEM)
+                    .collect(),
+            ),
+            (own, other) => own.or(other),
+        };
+        self.silence = self.silence.into_iter().chain(other.silence).min();
+        self.refuses_primary |= other.refuses_primary;
+        self.awaits_owner |= other.awaits_owner;
+        self.is_busy |= other.is_busy;
+        self.older.retain_mut(|own| {
+            let same = other.older.iter().filter(|copy| copy.is_same_as(own));
+            let nearest = same.min_by_key(|copy| copy.as_of.abs_diff(own.as_of));
+            own.files = own
+                .files
+                .saturating_add(nearest.map_or(0, |copy| copy.files));
+            nearest.is_some()
+        });
+        self
+    }
+}
+
+impl OlderCopy {
+    /// The copies of a round have one time. Each mover saves its replaced files at a time of its own, while the application is stopped.
+    fn is_same_as(&self, other: &Self) -> bool {
+        let are_replaced = [self.reason, other.reason] == [KeptFor::Replaced; 2];
+        self.as_of == other.as_of
+            || are_replaced && self.as_of.abs_diff(other.as_of) <= SAVED_WITHIN_SECONDS
     }
 }
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{
     cloudnative_pg::POSTGRES_USER,
     driver::{CLAIM, object_name, owned_by},
-    guard::NODE,
+    mover::NODE,
     volumes::{MEBIBYTE, STORE_FACTOR},
 };
 use crate::{

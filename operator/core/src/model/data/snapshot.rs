@@ -1,10 +1,10 @@
-//! The objects for one copy with `consistency: Snapshot`: a `VolumeSnapshot`, a claim from that snapshot, and a reader that mounts the
-//! claim. The mover's pod owns all three.
+//! The objects for one copy with `consistency: Snapshot`: a `VolumeSnapshot` of each claim of a mover, a claim from each snapshot, and a
+//! reader that mounts these claims. The mover's pod owns them all.
 
 use serde_json::{Value, json};
 
 use super::driver::{CLAIM, SNAPSHOT_KIND, object_name, owned_by};
-use crate::id::WorkloadKey;
+use crate::{id::WorkloadKey, model::fields::items};
 
 /// The label of these objects and of the reader's pod, with the id of the mover's order.
 pub const SNAPSHOT_LABEL: &str = "hanse.dev/snapshot";
@@ -13,6 +13,8 @@ pub const SNAPSHOT_LABEL: &str = "hanse.dev/snapshot";
 pub struct Snapshot<'a> {
     name: String,
     order: u32,
+    /// The number of the mover's claim that it is of.
+    claim: usize,
     mover_pod: &'a Value,
     /// The pod's specification in the mover's Deployment, which lacks the additions of admission webhooks.
     template: &'a Value,
@@ -26,15 +28,31 @@ impl<'a> Snapshot<'a> {
     /// The port at which a reader serves the mover.
     pub const PORT: u16 = 7446;
 
-    /// The snapshot for the order with this id.
+    /// The snapshot of the mover's first claim for the order with this id.
     #[must_use]
     pub fn new(key: &WorkloadKey, order: u32, mover_pod: &'a Value, mover: &'a Value) -> Self {
         Self {
             name: format!("{}-{order}", object_name(key)),
             order,
+            claim: 0,
             mover_pod,
             template: &mover["spec"]["template"]["spec"],
         }
+    }
+
+    /// The snapshots of all the mover's claims for the same order.
+    pub fn of_each_claim(&self) -> impl Iterator<Item = Self> {
+        let names = items(self.template, "/volumes").filter_map(|volume| volume["name"].as_str());
+        let numbers = names.filter_map(|name| name.strip_prefix("claim-")?.parse().ok());
+        numbers.map(|claim| Self {
+            name: if claim == 0 {
+                self.name.clone()
+            } else {
+                format!("{}-{claim}", self.name)
+            },
+            claim,
+            ..*self
+        })
     }
 
     fn volume(&self, name: &str) -> &Value {
@@ -46,7 +64,8 @@ impl<'a> Snapshot<'a> {
     /// The name of the workload's claim.
     #[must_use]
     pub fn source(&self) -> &str {
-        let name = &self.volume("claim-0")["persistentVolumeClaim"]["claimName"];
+        let name =
+            &self.volume(&format!("claim-{}", self.claim))["persistentVolumeClaim"]["claimName"];
         name.as_str().unwrap_or_default()
     }
 
@@ -86,17 +105,19 @@ impl<'a> Snapshot<'a> {
     #[must_use]
     pub fn reader(&self) -> Value {
         let mover = &self.template["containers"][0];
-        let mounts = json!([
-            {"name": "secret", "mountPath": "/secret", "readOnly": true},
-            {"name": "snapshot", "mountPath": format!("/volumes/{}", self.source()), "readOnly": true},
-        ]);
+        let mut mounts = vec![json!({"name": "secret", "mountPath": "/secret", "readOnly": true})];
+        let mut volumes = vec![self.volume("secret").clone()];
+        for snapshot in self.of_each_claim() {
+            let name = format!("snapshot-{}", snapshot.claim);
+            mounts.push(json!({"name": name, "mountPath": format!("/volumes/{}", snapshot.source()), "readOnly": true}));
+            volumes.push(json!({"name": name, "persistentVolumeClaim": {"claimName": snapshot.name, "readOnly": true}}));
+        }
         let mut pod = self.template.clone();
         pod["containers"] = json!([{
             "name": "reader", "image": mover["image"], "securityContext": mover["securityContext"], "resources": mover["resources"],
             "args": ["read-snapshot", format!("--listen=0.0.0.0:{}", Self::PORT)], "volumeMounts": mounts,
         }]);
-        let claim = json!({"name": "snapshot", "persistentVolumeClaim": {"claimName": self.name, "readOnly": true}});
-        pod["volumes"] = json!([self.volume("secret"), claim]);
+        pod["volumes"] = json!(volumes);
         if let Some(affinity) = pod["affinity"].as_object_mut() {
             affinity.remove("podAffinity");
         }

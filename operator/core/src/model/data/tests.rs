@@ -1,4 +1,5 @@
 mod leaving;
+mod sets;
 mod settings;
 
 use std::time::Duration;

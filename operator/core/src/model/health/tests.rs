@@ -420,6 +420,7 @@ fn a_placement_is_as_good_as_its_worst_object() {
         endpoints: None,
         is_failing: false,
         uncaptured: None,
+        unprepared: None,
         causes: [].into(),
         copy: None,
         rollout: None,

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::selection::claims_of_set;
 use crate::{
-    data::DATA_LABEL,
-    exported::claim_stems,
+    data::{DATA_LABEL, claim_names},
     id::WorkloadKey,
     workload::{WorkloadSpec, references},
 };
@@ -19,7 +19,10 @@ use crate::{
 pub const HELD: &str = "Hanse holds this pod";
 
 /// The label of the `ConfigMap`, and of the pod with which a dry run tests the policy.
-const HOLD_LABEL: &str = "hanse.dev/hold";
+pub const HOLD_LABEL: &str = "hanse.dev/hold";
+
+/// The label of a Job's pods.
+const JOB_LABEL: &str = "batch.kubernetes.io/job-name";
 
 type Labels = BTreeMap<String, String>;
 
@@ -28,6 +31,13 @@ type Labels = BTreeMap<String, String>;
 pub struct Hold {
     selectors: BTreeSet<Labels>,
     claims: BTreeSet<String>,
+    /// The pods of their Jobs need not have labels of their own.
+    #[serde(
+        default,
+        rename = "cronJobs",
+        skip_serializing_if = "BTreeSet::is_empty"
+    )]
+    cron_jobs: BTreeSet<String>,
 }
 
 impl Hold {
@@ -35,7 +45,11 @@ impl Hold {
     #[must_use]
     pub fn of(spec: &WorkloadSpec) -> Self {
         let (mut selectors, mut claims) = (BTreeSet::new(), BTreeSet::new());
+        let mut cron_jobs = BTreeSet::new();
         for manifest in &spec.manifests {
+            if manifest.group_kind().is("batch", "CronJob") {
+                cron_jobs.insert(manifest.name.clone());
+            }
             if manifest.group_kind().pod_pointer().is_none() {
                 continue;
             }
@@ -52,10 +66,13 @@ impl Hold {
                 .into_iter()
                 .filter(|id| id.group_kind.is_volume());
             claims.extend(mounted.map(|id| id.name));
-            let ordinal = object["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
-            claims.extend(claim_stems(&object).map(|stem| format!("{stem}-{ordinal}")));
+            claims.extend(claims_of_set(&object).map(|(name, _)| name));
         }
-        Self { selectors, claims }
+        Self {
+            selectors,
+            claims,
+            cron_jobs,
+        }
     }
 
     /// The name of the workload's `ConfigMap`.
@@ -76,7 +93,26 @@ impl Hold {
         let mut map = Self::open(key, true);
         map["data"]["selectors"] = json!(selectors.collect::<Vec<_>>().join(";"));
         map["data"]["claims"] = json!(self.claims.iter().cloned().collect::<Vec<_>>().join(","));
+        map["data"]["cronJobs"] =
+            json!(self.cron_jobs.iter().cloned().collect::<Vec<_>>().join(","));
         map
+    }
+
+    /// The `ConfigMap` while only pods with a fence may start.
+    #[must_use]
+    pub fn open_to_fenced(&self, key: &WorkloadKey, was_closed: bool) -> Value {
+        let mut map = self.closed(key);
+        map["data"]["wasClosed"] = json!(was_closed.to_string());
+        map["data"]["admits"] = json!("Fenced");
+        map
+    }
+
+    /// Whether a `CronJob` of the application has made the Job of this name, which ends with the scheduled minute.
+    #[must_use]
+    pub fn covers_job(&self, name: &str) -> bool {
+        name.rsplit_once('-').is_some_and(|(cron_job, minute)| {
+            self.cron_jobs.contains(cron_job) && minute.parse::<u64>().is_ok()
+        })
     }
 
     /// The `ConfigMap` while the application may run. With `was_closed`, its controllers may still wait after a denied pod.
@@ -110,16 +146,17 @@ impl Hold {
                 .all(|(label, value)| labels[label] == *value)
         };
         labels[DATA_LABEL].is_null()
-            && (self.selectors.iter().any(matches) || self.is_mounted_by(pod))
+            && (self.selectors.iter().any(matches)
+                || self.is_mounted_by(pod)
+                || labels[JOB_LABEL]
+                    .as_str()
+                    .is_some_and(|job| self.covers_job(job)))
     }
 
     /// Whether a pod mounts a claim of the application.
     #[must_use]
     pub fn is_mounted_by(&self, pod: &Value) -> bool {
-        let volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
-        let mut claims =
-            volumes.filter_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str());
-        claims.any(|claim| self.claims.contains(claim))
+        claim_names(pod).any(|claim| self.claims.contains(claim))
     }
 }
 

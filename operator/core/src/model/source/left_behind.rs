@@ -8,24 +8,42 @@ use crate::{
     workload::{GroupKind, Source},
 };
 
-/// The kinds that belong to a namespace or to a moment, even if a selector matches their objects.
-const INCIDENTAL: [&str; 7] = [
-    "EndpointSlice",
-    "Event",
-    "LimitRange",
-    "Pod",
-    "ResourceQuota",
-    "RoleBinding",
-    "VolumeSnapshot",
+/// The kinds that belong to a namespace or to a moment, even if a selector matches their objects. A Job has done its work.
+const INCIDENTAL: [(&str, &str); 9] = [
+    ("", "Event"),
+    ("", "LimitRange"),
+    ("", "Pod"),
+    ("", "ResourceQuota"),
+    ("apps", "ReplicaSet"),
+    ("batch", "Job"),
+    ("discovery.k8s.io", "EndpointSlice"),
+    ("events.k8s.io", "Event"),
+    ("snapshot.storage.k8s.io", "VolumeSnapshot"),
 ];
 
-/// Whether the other members need an object that a chart has rendered for `namespace`, and do not get it. A Job has done its work.
+/// Whether a capture leaves the objects of this kind alone, although the operator may apply them.
+#[must_use]
+pub fn is_incidental(group: &str, kind: &str) -> bool {
+    group == "hanse.dev" || INCIDENTAL.contains(&(group, kind))
+}
+
+/// [`stays_behind_beside`] the kinds of a capture below level 5.
 #[must_use]
 pub fn stays_behind(object: &Value, namespace: &str) -> bool {
     let of = GroupKind::of(object);
+    stays_behind_beside(
+        object,
+        namespace,
+        KINDS.iter().any(|(group, _, kind)| of.is(group, kind)),
+    )
+}
+
+/// Whether the other members need an object that a chart has rendered for `namespace`, and do not get it.
+#[must_use]
+pub fn stays_behind_beside(object: &Value, namespace: &str, is_kind_taken: bool) -> bool {
+    let of = GroupKind::of(object);
     let own = object["metadata"]["namespace"].as_str();
-    let is_taken = KINDS.iter().any(|(group, _, kind)| of.is(group, kind))
-        && own.is_none_or(|own| own.is_empty() || own == namespace);
+    let is_taken = is_kind_taken && own.is_none_or(|own| own.is_empty() || own == namespace);
     !is_taken
         && !of.is("batch", "Job")
         && of.group != "hanse.dev"
@@ -42,9 +60,11 @@ impl Source {
                 owner["controller"] == true && GroupKind::of(owner).group.contains('.')
             });
         }
+        let of = GroupKind::of(object);
         self.selects(object)
             && stays_behind(object, namespace)
-            && INCIDENTAL.iter().all(|kind| object["kind"] != *kind)
+            && !is_incidental(&of.group, &of.kind)
+            && of.kind != "RoleBinding"
     }
 }
 

@@ -4,15 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
+use super::{REQUIRES_ANNOTATION, portable::manifest_of};
 use crate::{
-    exported::{claim_stems, is_claim_of, leave_out, maker, remove_empty},
+    capacity::thousandths,
+    data::CLAIM_SIZES_ANNOTATION,
+    exported::{claim_stems, is_claim_of, maker},
     health::{self, Health},
+    isolation::APPLIER,
     json::Json,
-    model::fields::items,
-    workload::{GroupKind, Manifest, ManifestId, Source, references},
+    model::fields::{items, text},
+    workload::{GroupKind, Manifest, ManifestId, STOP_ANNOTATION, Source, references},
 };
 
-/// The group, the version and the kind of the objects that a source may have.
+/// Annotation on a manifest: the object is no part of the release, so another workload of the same owner and namespace may bring it too.
+pub const SHARED_ANNOTATION: &str = "hanse.dev/shared";
+
+/// The group, the version and the kind of the objects that a source may have below level 5.
 pub const KINDS: [(&str, &str, &str); 13] = [
     ("", "v1", "ConfigMap"),
     ("", "v1", "PersistentVolumeClaim"),
@@ -29,18 +36,23 @@ pub const KINDS: [(&str, &str, &str); 13] = [
     ("policy", "v1", "PodDisruptionBudget"),
 ];
 
-/// The labels that a host adds to the objects of a source.
-const OWN_LABELS: [&str; 4] = [
-    "hanse.dev/owner",
-    "hanse.dev/workload",
-    "hanse.dev/workload-name",
-    "hanse.dev/workload-namespace",
+/// The group and the kind of the objects by which a custom object runs pods or stores data.
+pub const OWNED_KINDS: [(&str, &str); 5] = [
+    ("", "PersistentVolumeClaim"),
+    ("", "Pod"),
+    ("apps", "DaemonSet"),
+    ("apps", "Deployment"),
+    ("apps", "StatefulSet"),
 ];
 
 /// The live objects of an application.
 #[derive(Default)]
 pub struct Selection {
     objects: Vec<Value>,
+    /// The objects that are only named by the selected objects.
+    outside: BTreeSet<ManifestId>,
+    /// The cluster-scoped objects of the release.
+    required: BTreeSet<ManifestId>,
 }
 
 /// A selection as a workload has it.
@@ -56,6 +68,24 @@ pub struct Capture {
 }
 
 impl Capture {
+    /// Whether its manifests equal `manifests`, except in the numbers of replicas. An autoscaler changes these at any time.
+    #[must_use]
+    pub fn has_version_of(&self, manifests: &[Value]) -> bool {
+        let version = |manifest: &Value| {
+            let mut manifest = manifest.clone();
+            if let Some(spec) = manifest.get_mut("spec").and_then(Value::as_object_mut)
+                && !spec.contains_key("volumeClaimTemplates")
+            {
+                spec.remove("replicas");
+            }
+            manifest
+        };
+        self.manifests
+            .iter()
+            .map(version)
+            .eq(manifests.iter().map(version))
+    }
+
     /// The first Secret that was deleted and created again since the capture with the `earlier` UIDs. A chart that is installed again
     /// generates new passwords, which do not open the copied data.
     #[must_use]
@@ -112,7 +142,8 @@ impl Source {
             .iter()
             .any(|label| !metadata["labels"][label].is_null())
             || !annotations["hanse.dev/workload"].is_null()
-            || !metadata["labels"]["hanse.dev/snapshot"].is_null();
+            || !metadata["labels"]["hanse.dev/snapshot"].is_null()
+            || metadata["name"] == APPLIER;
         self.helm_release.as_ref().is_none_or(is_released)
             && !is_of_hanse
             && annotations["helm.sh/hook"].is_null()
@@ -139,17 +170,47 @@ fn has_claims(object: &Value) -> bool {
 }
 
 impl Selection {
-    /// Adds a selected object, or an object that [`Self::missing`] names.
+    /// Adds a selected object.
     pub fn add(&mut self, object: Value) {
         self.objects.push(object);
     }
 
-    /// The objects that the selected objects name, such as a Secret outside the release.
+    /// Adds an object that [`Self::missing`] names.
+    pub fn add_named(&mut self, object: Value) {
+        self.outside.insert(id_of(&object));
+        self.objects.push(object);
+    }
+
+    /// Notes a cluster-scoped object of the release, which each other member has to have.
+    pub fn require(&mut self, object: &Value) {
+        self.required.insert(id_of(object));
+    }
+
+    /// Takes out the custom objects among the `owners` of [`OWNED_KINDS`], by UID, and returns them. Hanse can neither stop their pods
+    /// nor copy their claims.
+    pub fn leave_owners_behind(&mut self, owners: &BTreeSet<String>) -> Vec<Value> {
+        let is_left = |object: &mut Value| {
+            GroupKind::of(object).is_custom() && owners.contains(text(object, "/metadata/uid"))
+        };
+        self.objects.extract_if(.., is_left).collect()
+    }
+
+    /// Whether any object is of a custom kind.
+    #[must_use]
+    pub fn has_custom_objects(&self) -> bool {
+        self.objects
+            .iter()
+            .any(|object| GroupKind::of(object).is_custom())
+    }
+
+    /// The objects of the core group that its objects name, such as a Secret outside the release, or the claims of a `StatefulSet`.
     #[must_use]
     pub fn missing(&self) -> BTreeSet<ManifestId> {
         let mut named = BTreeSet::new();
         for object in &self.objects {
-            named.extend(references(&Json::from(object["spec"].clone())));
+            let holder = json!([object["spec"], {"imagePullSecrets": object["imagePullSecrets"]}]);
+            named.extend(references(&Json::from(holder)));
+            named.extend(claims_of_set(object).map(|(name, _)| claim_id(name)));
         }
         named.retain(|id| {
             KINDS.iter().any(|(_, _, kind)| id.group_kind.kind == *kind)
@@ -177,23 +238,83 @@ impl Selection {
         })
     }
 
-    /// The manifests for a workload. In other members, a `Single` runs one replica of each object.
-    pub fn capture(&self, is_single: bool) -> Result<Capture, String> {
+    /// The manifests for a workload, with the counts and the sizes that the application has now.
+    #[must_use]
+    pub fn capture_whole(&self) -> Capture {
+        let mut manifests = Vec::new();
+        let mut required: Vec<_> = self.required.iter().map(ToString::to_string).collect();
+        for live in self.captured_objects() {
+            let mut manifest = manifest_of(live);
+            let mut annotate = |name: &str, value: String| {
+                manifest["metadata"]["annotations"][name] = json!(value);
+            };
+            let id = id_of(live);
+            // The operator has left out the custom objects that own pods or claims.
+            if id.group_kind.stop().is_none()
+                && live["metadata"]["annotations"][STOP_ANNOTATION].is_null()
+            {
+                annotate(STOP_ANNOTATION, "None".to_owned());
+            }
+            if self.outside.contains(&id)
+                && ["ConfigMap", "ServiceAccount"].contains(&id.group_kind.kind.as_str())
+            {
+                annotate(SHARED_ANNOTATION, "true".to_owned());
+            }
+            let sizes = self.grown_claims(live);
+            if !sizes.is_empty() {
+                annotate(CLAIM_SIZES_ANNOTATION, json!(sizes).to_string());
+            }
+            if has_pods(live) && !required.is_empty() {
+                annotate(REQUIRES_ANNOTATION, std::mem::take(&mut required).join(","));
+            }
+            manifests.push(manifest);
+        }
+        self.capture_of(manifests)
+    }
+
+    /// The claims of a `StatefulSet` that were expanded, each with its size. Its templates cannot change.
+    fn grown_claims(&self, set: &Value) -> BTreeMap<String, String> {
+        const SIZE: &str = "/spec/resources/requests/storage";
+        let mut sizes = BTreeMap::new();
+        for (name, template) in claims_of_set(set) {
+            let id = claim_id(name);
+            let size = self
+                .objects
+                .iter()
+                .find(|object| id_of(object) == id)
+                .map(|claim| text(claim, SIZE));
+            if let Some(size) =
+                size.filter(|size| thousandths(size) > thousandths(text(template, SIZE)))
+            {
+                sizes.insert(id.name, size.to_owned());
+            }
+        }
+        sizes
+    }
+
+    /// The objects in a fixed order, without the claims that a `StatefulSet` makes.
+    fn captured_objects(&self) -> Vec<&Value> {
         let stems: Vec<_> = self.objects.iter().flat_map(claim_stems).collect();
         let mut objects: Vec<_> = self
             .objects
             .iter()
             .filter(|object| !is_claim_of(object, &stems))
             .collect();
-        objects.retain(|object| !is_single || object["kind"] != "HorizontalPodAutoscaler");
         objects.sort_by_key(|object| id_of(object));
-        let (mut manifests, mut secrets) = (Vec::new(), Vec::new());
+        objects
+    }
+
+    /// The manifests for a workload below level 5. In other members, such a `Single` runs one replica of each object.
+    pub fn capture(&self, is_single: bool) -> Result<Capture, String> {
+        let mut objects = self.captured_objects();
+        objects.retain(|object| !is_single || object["kind"] != "HorizontalPodAutoscaler");
+        let mut manifests = Vec::new();
         for live in objects {
             if has_claims(live)
                 && (live["spec"]["replicas"].as_u64() > Some(1) || live["kind"] == "DaemonSet")
             {
                 return Err(format!(
-                    "{} has claims and several pods, and Hanse copies the data of one writer",
+                    "{} has claims and several pods, and below level 5 Hanse copies the data of one writer: upgrade all members",
                     id_of(live)
                 ));
             }
@@ -205,13 +326,13 @@ impl Selection {
             } else if is_single && live["spec"]["replicas"].as_u64() > Some(1) {
                 manifest["spec"]["replicas"] = json!(1);
             }
-            if live["kind"] == "Secret" {
-                &mut secrets
-            } else {
-                &mut manifests
-            }
-            .push(manifest);
+            manifests.push(manifest);
         }
+        Ok(self.capture_of(manifests))
+    }
+
+    fn capture_of(&self, manifests: Vec<Value>) -> Capture {
+        let (secrets, manifests) = manifests.into_iter().partition(|it| it["kind"] == "Secret");
         let live_secrets = self
             .objects
             .iter()
@@ -222,11 +343,11 @@ impl Selection {
                 secret["metadata"]["uid"].as_str()?.to_owned(),
             ))
         });
-        Ok(Capture {
+        Capture {
             manifests,
             secrets,
             secret_uids: secret_uids.collect(),
-        })
+        }
     }
 
     fn is_autoscaled(&self, object: &Value) -> bool {
@@ -240,27 +361,21 @@ impl Selection {
     }
 }
 
-fn manifest_of(live: &Value) -> Value {
-    let mut manifest = live.clone();
-    leave_out(&mut manifest);
-    // The API server adds the default class of its cluster to a claim, and that field then has no manager.
-    let mut managers = items(live, "/metadata/managedFields");
-    let names_a_class =
-        managers.any(|entry| !entry["fieldsV1"]["f:spec"]["f:storageClassName"].is_null());
-    if let Some(spec) = manifest
-        .get_mut("spec")
-        .and_then(Value::as_object_mut)
-        .filter(|_| !names_a_class)
-    {
-        spec.remove("storageClassName");
+fn claim_id(name: String) -> ManifestId {
+    let (group, kind) = (String::new(), "PersistentVolumeClaim".to_owned());
+    ManifestId {
+        group_kind: GroupKind { group, kind },
+        name,
     }
-    if let Some(metadata) = manifest["metadata"].as_object_mut() {
-        metadata.remove("namespace");
-        metadata.remove("ownerReferences");
-        if let Some(labels) = metadata.get_mut("labels").and_then(Value::as_object_mut) {
-            labels.retain(|label, _| !OWN_LABELS.contains(&label.as_str()));
-        }
-        remove_empty(metadata, "labels");
-    }
-    manifest
+}
+
+/// The name of each claim that the pods of a `StatefulSet` mount, with its template. No workload has the claims of more than 64 pods.
+pub(super) fn claims_of_set(set: &Value) -> impl Iterator<Item = (String, &Value)> {
+    let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
+    let ordinals = set["spec"]["replicas"].as_u64().unwrap_or(1).clamp(1, 64);
+    let templates = claim_stems(set).zip(items(set, "/spec/volumeClaimTemplates"));
+    templates.flat_map(move |(stem, template)| {
+        (0..ordinals)
+            .map(move |number| (format!("{stem}-{}", first.saturating_add(number)), template))
+    })
 }

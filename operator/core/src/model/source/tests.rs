@@ -1,7 +1,11 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::workload::{Mode, PlacementRules, Source, WorkloadSpec};
+use crate::{
+    id::PublicKey,
+    level::Level,
+    workload::{FenceImage, FencedBy, Mode, PlacementRules, Source, WorkloadSpec},
+};
 
 fn live(api_version: &str, kind: &str, name: &str, spec: &Value) -> Value {
     let metadata = json!({
@@ -91,5 +95,109 @@ fn a_secret_with_another_uid_is_recreated_and_a_new_secret_is_not() {
             recreated("mail", "3-4")
         ],
         [Some("login"), None, None]
+    );
+}
+
+#[test]
+fn a_whole_capture_has_the_replicas_the_grown_claims_and_the_prerequisites() {
+    let size = |storage: &str| json!({"resources": {"requests": {"storage": storage}}, "storageClassName": "fast"});
+    let set = json!({"replicas": 2, "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": size("1Gi")}]});
+    let mut selection = Selection::default();
+    selection.add(live("apps/v1", "StatefulSet", "redis", &set));
+    selection.require(&live(
+        "rbac.authorization.k8s.io/v1",
+        "ClusterRole",
+        "peers",
+        &Value::Null,
+    ));
+    for (id, storage) in selection.missing().into_iter().zip(["1Gi", "5Gi"]) {
+        selection.add_named(live(
+            "v1",
+            "PersistentVolumeClaim",
+            &id.name,
+            &size(storage),
+        ));
+    }
+    let manifests = selection.capture_whole().manifests;
+    assert_eq!(
+        (manifests.len(), &manifests[0]["spec"]["replicas"]),
+        (1, &json!(2))
+    );
+    assert_eq!(
+        manifests[0]["metadata"]["annotations"]["hanse.dev/claim-sizes"],
+        r#"{"data-redis-1":"5Gi"}"#
+    );
+    let spec = WorkloadSpec::unchecked(manifests, PlacementRules::new(Mode::Single)).unwrap();
+    let needed: Vec<_> = spec
+        .prerequisites()
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    assert_eq!(needed, ["ClusterRole 'peers'", "StorageClass 'fast'"]);
+}
+
+#[test]
+fn the_own_name_of_a_class_wins_over_an_alias() {
+    let mut classes = Classes::default();
+    classes.add(
+        "StorageClass",
+        &json!({"metadata": {"name": "gp3", "annotations": {ALIASES_ANNOTATION: "fast, slow"}}}),
+    );
+    classes.add("StorageClass", &json!({"metadata": {"name": "slow"}}));
+    let mut spec = json!([{"storageClassName": "fast"}, {"storageClassName": "slow"}, {"ingressClassName": "fast"}]);
+    classes.rename(&mut spec);
+    assert_eq!(
+        spec,
+        json!([{"storageClassName": "gp3"}, {"storageClassName": "slow"}, {"ingressClassName": "fast"}])
+    );
+}
+
+#[test]
+fn a_pod_gets_one_fence_and_one_guard_however_often_the_webhook_is_called() {
+    let claim = live(
+        "v1",
+        "PersistentVolumeClaim",
+        "pages",
+        &json!({"resources": {"requests": {"storage": "1Gi"}}}),
+    );
+    let mut spec = WorkloadSpec::unchecked(
+        vec![claim, deployment(2)],
+        PlacementRules::new(Mode::Single),
+    )
+    .unwrap();
+    spec.data =
+        serde_json::from_value(json!({"driver": "Volumes", "consistency": "Paused"})).unwrap();
+    spec.failover.fencing = FencedBy::Sidecar;
+    spec.choose_edition(None, Level::NEWEST);
+    let admission_with = |image: &str| {
+        let fence = FenceImage {
+            image: image.into(),
+            ask: "hanse:7444".into(),
+        };
+        Admission::new(
+            &"acme/shop/wiki".parse().unwrap(),
+            &spec,
+            &fence,
+            PublicKey([1; 32]),
+        )
+    };
+    let admission = admission_with("hanse:1");
+    let mut pod = deployment(2)["spec"]["template"].take();
+    assert!(!admission.is_in(&pod) && !admission.applies_to(&pod, &Hold::of(&spec), false));
+    assert!(admission.applies_to(&pod, &Hold::of(&spec), true));
+    admission.add_to(&mut pod);
+    let once = pod.clone();
+    admission.add_to(&mut pod);
+    assert_eq!(pod, once);
+    let added: Vec<_> = pod["spec"]["initContainers"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| &it["name"])
+        .collect();
+    assert_eq!(added, ["hanse-fence", "hanse-data"]);
+    assert!(
+        admission_with("hanse:2").is_in(&pod),
+        "an upgrade of Hanse would restart the pod"
     );
 }

@@ -1,6 +1,6 @@
 //! Autoscalers among the objects of a workload: their limits are divided over the hosts like replicas.
 
-use super::{GroupKind, Manifest, ManifestId, Mode, SpecError, WorkloadSpec};
+use super::{GroupKind, Manifest, ManifestId, SpecError, WorkloadSpec};
 use crate::json::Json;
 
 /// The default of `maxReplicaCount` in KEDA.
@@ -52,7 +52,7 @@ impl WorkloadSpec {
                 autoscaler: name,
             });
         }
-        if rules.mode == Mode::Single && autoscaler.max > 1 {
+        if self.runs_one_of_each() && autoscaler.max > 1 {
             return Err(SpecError::SingleCount {
                 object: name,
                 field: "maxReplicas",
@@ -89,7 +89,7 @@ impl WorkloadSpec {
         let max = match id.group_kind.is_keda_scaler() {
             false => max?,
             true if !self.has_edition() => return None,
-            true if self.placement.mode == Mode::Single => {
+            true if self.runs_one_of_each() => {
                 return Some(Autoscaler {
                     id,
                     target,

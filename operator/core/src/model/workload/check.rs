@@ -46,7 +46,7 @@ impl WorkloadSpec {
         self.check_parts()?;
         self.check_gates()?;
         self.check_jobs()?;
-        self.with_job_rules().check_stops(false)?;
+        self.with_newest_rules().check_stops(false)?;
         self.manifests.iter().try_for_each(|manifest| {
             manifest.own_on_immutable()?;
             manifest.egress()?;
@@ -147,7 +147,7 @@ impl WorkloadSpec {
         for manifest in scalable {
             self.check_autoscaled(manifest)?;
             let count = self.count_of(manifest, rules.replicas);
-            if rules.mode == Mode::Single && count > 1 {
+            if self.runs_one_of_each() && count > 1 {
                 return Err(SpecError::SingleCount {
                     object: manifest.to_string(),
                     field: "replicas",

@@ -265,6 +265,14 @@ impl WorkloadSpec {
         (data.driver.declaration().check)(self).map_err(SpecError::Data)
     }
 
+    /// Whether the fences stop its processes for each copy of its volumes.
+    #[must_use]
+    pub fn pauses_for_copies(&self) -> bool {
+        let consistency = self.data.as_ref().map(|data| data.consistency);
+        consistency == Some(Consistency::Paused)
+            || self.is_whole() && self.snapshots_several_claims()
+    }
+
     /// Whether the data driver starts and stops this manifest.
     #[must_use]
     pub fn is_driven(&self, manifest: &Manifest) -> bool {

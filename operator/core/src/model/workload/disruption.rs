@@ -32,6 +32,15 @@ impl Selector {
     }
 }
 
+/// Whether a label selector of Kubernetes selects a pod with these labels.
+pub(crate) fn selects_labels(selector: &Json, labels: &Json) -> bool {
+    let selector = Selector::deserialize(Value::from(selector)).ok();
+    let labels = BTreeMap::deserialize(Value::from(labels)).ok();
+    selector
+        .zip(labels)
+        .is_some_and(|(selector, labels)| selector.selects(&labels))
+}
+
 const MIN_AVAILABLE: &str = "minAvailable";
 const MAX_UNAVAILABLE: &str = "maxUnavailable";
 
@@ -84,13 +93,11 @@ impl WorkloadSpec {
 
     /// The objects whose pods a budget selects; `None` if there are none.
     fn protected_by(&self, budget: &Json) -> Option<Vec<ScaleTarget>> {
-        let selector =
-            Selector::deserialize(Value::from(budget.pointer("/spec/selector")?)).ok()?;
+        let selector = budget.pointer("/spec/selector")?;
         let scalable = self.manifests.iter().filter(|it| it.is_scalable());
         let protected = scalable.filter(|manifest| {
             let labels = manifest.object().pointer("/spec/template/metadata/labels");
-            let labels = labels.and_then(|labels| BTreeMap::deserialize(Value::from(labels)).ok());
-            labels.is_some_and(|labels: BTreeMap<_, _>| selector.selects(&labels))
+            labels.is_some_and(|labels| selects_labels(selector, labels))
         });
         let protected: Vec<_> = protected.map(|it| ScaleTarget::Object(it.id())).collect();
         (!protected.is_empty()).then_some(protected)

@@ -135,23 +135,41 @@ impl Manifest {
             let Some(pod) = object.pointer_mut(&pointer).and_then(Value::as_object_mut) else {
                 continue;
             };
-            let mut first = Vec::new();
-            for user in fence_users(pod) {
-                let mut of_user = fence_container(fence, member, workload, grace, user);
-                if !first.is_empty() {
-                    of_user["name"] = json!(format!("{CONTAINER}-{user}"));
-                }
-                if is_paused {
-                    mount_store(&mut of_user);
-                }
-                first.push(of_user);
-            }
-            pod.insert("shareProcessNamespace".into(), json!(true));
-            let containers = pod.entry("initContainers").or_insert(Value::Null);
-            first.extend(containers.as_array().cloned().unwrap_or_default());
-            *containers = Value::Array(first);
+            add_fences(pod, fence, member, workload, grace, is_paused);
         }
     }
+}
+
+/// Gives the specification of a pod a fence for each of its users, whose processes get `grace` seconds to end.
+pub(crate) fn add_fences(
+    pod: &mut Map<String, Value>,
+    fence: &FenceImage,
+    member: &PublicKey,
+    workload: &WorkloadKey,
+    grace: u32,
+    is_paused: bool,
+) {
+    let containers = pod.get("initContainers").and_then(Value::as_array);
+    let containers = containers.cloned().unwrap_or_default();
+    let guard = containers.iter().find(|it| it["name"] == STORE_VOLUME);
+    let store = guard.map_or_else(
+        || json!(STORE_VOLUME),
+        |guard| guard["volumeMounts"][0]["name"].clone(),
+    );
+    let mut first = Vec::new();
+    for user in fence_users(pod) {
+        let mut of_user = fence_container(fence, member, workload, grace, user);
+        if !first.is_empty() {
+            of_user["name"] = json!(format!("{CONTAINER}-{user}"));
+        }
+        if is_paused {
+            mount_store(&mut of_user, &store);
+        }
+        first.push(of_user);
+    }
+    first.extend(containers);
+    pod.insert("shareProcessNamespace".into(), json!(true));
+    pod.insert("initContainers".into(), Value::Array(first));
 }
 
 /// Whether the mover pauses the pods of `object`, whose specification is at `pointer`.
@@ -160,9 +178,8 @@ pub(crate) fn is_paused(object: &Value, pointer: &str) -> bool {
     template.is_some_and(|pod| pod["metadata"]["annotations"][PAUSED_ANNOTATION] == "true")
 }
 
-fn mount_store(fence: &mut Value) {
-    fence["volumeMounts"] =
-        json!([{"name": STORE_VOLUME, "mountPath": "/store", "readOnly": true}]);
+fn mount_store(fence: &mut Value, volume: &Value) {
+    fence["volumeMounts"] = json!([{"name": volume, "mountPath": "/store", "readOnly": true}]);
     if let Some(variables) = fence["env"].as_array_mut() {
         variables.push(json!({"name": "HANSE_FENCE_STORE", "value": "/store"}));
     }

@@ -16,6 +16,11 @@ impl WorkloadSpec {
         if self.stops_hard() {
             return 0;
         }
+        self.grace_seconds_of_pods()
+    }
+
+    /// The same for pods without a fence.
+    pub(crate) fn grace_seconds_of_pods(&self) -> u32 {
         let manifests = self.manifests.iter();
         manifests.map(Manifest::grace_seconds).max().unwrap_or(0)
     }

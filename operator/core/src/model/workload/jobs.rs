@@ -1,14 +1,12 @@
 //! Jobs: workloads that run to completion in one member, and the rules of their edition.
 
-use std::borrow::Cow;
-
 use serde_json::Value;
 
 use super::{
     Manifest, PARTS_ANNOTATION, Runs, STOP_ANNOTATION, SpecError, Stop, WorkloadSpec,
     templates::Templates,
 };
-use crate::{id::Namespace, json::Json, level::Level};
+use crate::{json::Json, level::Level};
 
 /// The label that puts a job into a `LocalQueue` of Kueue.
 pub const QUEUE_LABEL: &str = "kueue.x-k8s.io/queue-name";
@@ -56,20 +54,6 @@ impl WorkloadSpec {
     /// Whether the ledger's rules know the kind of a manifest. Without the edition of jobs, every custom kind is unknown to them.
     pub(crate) fn knows_kind_of(&self, manifest: &Manifest) -> bool {
         self.edition >= Level::JOBS || !manifest.group_kind().has_nested_pods()
-    }
-
-    /// The specification with the edition that it would get at the newest level.
-    pub(super) fn with_job_rules(&self) -> Cow<'_, Self> {
-        let mut spec = Cow::Borrowed(self);
-        if self.is_affected_by_job_rules() {
-            spec.to_mut().edition = Level::JOBS;
-        }
-        spec
-    }
-
-    /// [`check`](Self::check) for a specification whose edition is not chosen yet.
-    pub fn check_draft(&self, namespace: &Namespace) -> Result<(), SpecError> {
-        self.with_job_rules().check(namespace)
     }
 
     /// A remark if pods claim devices by dynamic resource allocation.

@@ -98,6 +98,11 @@ const ROOT_FENCE: Broken = (
     "do not set `runAsUser`, without which their fence has to run as root",
 );
 
+const ROOT_MOVER: Broken = (
+    PodSecurity::Restricted,
+    "do not set one `runAsUser` for the containers with a claim, without which their mover has to run as root",
+);
+
 impl WorkloadSpec {
     /// The rules that its pods break. None are known where overrides may change the pods.
     #[must_use]
@@ -118,6 +123,7 @@ impl WorkloadSpec {
         broken
             .map(|(rule, _)| *rule)
             .chain(has_root_fence.then_some(ROOT_FENCE))
+            .chain(self.needs_root_mover().then_some(ROOT_MOVER))
             .collect()
     }
 }

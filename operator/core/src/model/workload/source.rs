@@ -42,7 +42,7 @@ impl WorkloadSpec {
         let stops_pods = self.suspend || self.failover.on_disconnect != OnDisconnect::KeepRunning;
         let objection = if self.manifests.is_empty() {
             "has not been read yet; if that lasts, the Events of this workload in the source's cluster name the cause"
-        } else if self.has_fences() {
+        } else if self.has_fences() && !self.is_whole() {
             "changes no pod, so it excludes `failover.fencing: Sidecar`, `consistency: Paused` and the driver 'CloudNativePG'"
         } else if self.rollout.is_some() || self.bundle.is_some() || stops_pods {
             "is deployed by another tool, so it excludes `rollout`, `bundle`, `suspend` and `failover.onDisconnect`"

@@ -44,6 +44,7 @@ impl Hosts {
                 endpoints: None,
                 is_failing: false,
                 uncaptured: None,
+                unprepared: None,
                 causes: [].into(),
                 copy: None,
                 rollout: None,

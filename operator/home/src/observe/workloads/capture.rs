@@ -3,13 +3,14 @@
 //!
 //! A version is captured once it is ready and has lasted for one period, so a broken or half-applied upgrade stays in the source.
 
-mod left_behind;
 mod read;
+mod survey;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use hanse_core::{
     health,
+    level::Level,
     source::{Capture, Uncaptured},
     workload::{Manifest, Source},
 };
@@ -26,8 +27,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
 use self::{
-    left_behind::LeftBehind,
     read::{Kind, Obstacle, read_selection},
+    survey::{Application, Survey},
 };
 use super::{Observer, gitops};
 
@@ -73,13 +74,21 @@ struct Look {
     found: Result<Capture, Obstacle>,
     at: Instant,
     upgrading_since: Option<Instant>,
-    left_behind: LeftBehind,
+    surroundings: Surroundings,
+}
+
+/// The parts of a look that outlast a failure.
+#[derive(Default)]
+struct Surroundings {
+    survey: Survey,
+    /// The objects that stay in the source, each as `KIND 'NAME'`.
+    left_behind: Vec<String>,
 }
 
 impl Look {
     /// `is_written` says whether the workload has the version that was found.
     fn uncaptured(&self, is_written: bool) -> Option<Uncaptured> {
-        let objects = &self.left_behind.objects;
+        let objects = &self.surroundings.left_behind;
         match &self.found {
             Err(Obstacle {
                 kind: Kind::Empty | Kind::Stopped,
@@ -153,10 +162,10 @@ impl Observer<'_> {
         rounds: &Agenda<ObjectKey>,
     ) -> Look {
         let key = (object.namespace().unwrap_or_default(), object.name_any());
-        let mut found = self.capture(&key, object, source).await;
-        let (last, upgrading_since, mut left_behind) = last
-            .map(|look| (Some(look.found), look.upgrading_since, look.left_behind))
+        let (last, upgrading_since, mut surroundings) = last
+            .map(|look| (Some(look.found), look.upgrading_since, look.surroundings))
             .unwrap_or_default();
+        let mut found = self.capture(&key, object, source, &mut surroundings).await;
         let mut is_written = found
             .as_ref()
             .is_ok_and(|capture| self.is_captured(&key, object, capture));
@@ -176,13 +185,6 @@ impl Observer<'_> {
             (found, is_written) = (written.and(found), true);
         }
         let kind = found.as_ref().err().map(|obstacle| obstacle.kind);
-        if matches!(kind, None | Some(Kind::Unready))
-            && let Err(error) = left_behind
-                .refresh(&self.cluster.client, &key.0, source)
-                .await
-        {
-            tracing::warn!(%error, namespace = key.0, workload = key.1, "cannot search for the objects that stay in the source");
-        }
         let upgrading_since =
             (kind == Some(Kind::Upgrading)).then(|| upgrading_since.unwrap_or_else(Instant::now));
         if upgrading_since.is_some_and(|since| since.elapsed() > UPGRADE_WITHIN) {
@@ -197,7 +199,7 @@ impl Observer<'_> {
             found,
             at: Instant::now(),
             upgrading_since,
-            left_behind,
+            surroundings,
         };
         self.publish_uncaptured(&key, look.uncaptured(is_written));
         look
@@ -219,7 +221,7 @@ impl Observer<'_> {
     /// Whether the workload has this version. A new process knows the captured Secrets only from its second look on.
     fn is_captured(&self, key: &ObjectKey, object: &FederatedWorkload, capture: &Capture) -> bool {
         let secrets = self.sealing.shareable.captured.lock();
-        object.spec.manifests == capture.manifests
+        capture.has_version_of(&object.spec.manifests)
             && secrets
                 .get(key)
                 .is_none_or(|secrets| *secrets == capture.secrets)
@@ -273,21 +275,38 @@ impl Observer<'_> {
         key: &ObjectKey,
         object: &FederatedWorkload,
         source: &Source,
+        surroundings: &mut Surroundings,
     ) -> Result<Capture, Obstacle> {
         if gitops::is_enabled(object) {
             return Err(Obstacle::new(
                 "only the source's cluster may apply this workload: remove the annotation `hanse.dev/gitops`",
             ));
         }
-        let selection = read_selection(&self.cluster.client, &key.0, source).await?;
         let slice = self.uplink.slice().borrow().clone();
+        // A capture at too low a level would drop objects and replicas.
+        let level = slice.as_ref().map(|slice| slice.federation.level);
+        let level =
+            level.ok_or_else(|| Kind::Upgrading.because("this operator is not attached yet"))?;
+        let application = Application {
+            client: &self.cluster.client,
+            namespace: &key.0,
+            source,
+            is_whole: level >= Level::WHOLE_RELEASES,
+        };
+        let (selection, left_behind) =
+            read_selection(application, &mut surroundings.survey).await?;
+        surroundings.left_behind = left_behind;
         let owned = self.workload_key(key).zip(slice.as_deref());
         let lineage = owned.and_then(|(key, slice)| slice.workload(&key)?.lineage.as_ref());
         let is_held = lineage.is_some_and(|lineage| lineage.source != source.member);
         let is_single = object.spec.placement.mode == PlacementMode::Single;
-        let capture = selection
-            .capture(is_single)
-            .map_err(|cause| Obstacle::new(&cause))?;
+        let capture = if application.is_whole {
+            selection.capture_whole()
+        } else {
+            selection
+                .capture(is_single)
+                .map_err(|cause| Obstacle::new(&cause))?
+        };
         self.check_secrets(key, object, &capture).await?;
         if is_held
             && !object.annotations().contains_key(CAPTURE_ANNOTATION)

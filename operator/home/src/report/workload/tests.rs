@@ -30,6 +30,7 @@ fn workload(hosts: &[Host], diagnosis: Diagnosis) -> OwnedWorkload {
             endpoints: None,
             is_failing: false,
             uncaptured: None,
+            unprepared: None,
             causes: [].into(),
             copy: None,
             rollout: None,

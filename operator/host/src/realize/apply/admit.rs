@@ -5,6 +5,7 @@ use hanse_core::{
     command::Command,
     data::TEMPLATE_CLAIM_ANNOTATION,
     id::WorkloadKey,
+    source::SHARED_ANNOTATION,
     workload::{Adopt, REFERENCE_ANNOTATION, SERVER_SET, ScalePath},
 };
 use hanse_crds::names;
@@ -126,6 +127,10 @@ impl Round<'_> {
                     built.shared = true;
                     return;
                 }
+                owner if self.shares(built, &found, owner.as_ref()) => {
+                    built.shared = true;
+                    return;
+                }
                 None if built.object["metadata"]["annotations"][TEMPLATE_CLAIM_ANNOTATION]
                     .is_string() =>
                 {
@@ -159,6 +164,24 @@ impl Round<'_> {
                 }
                 None => !is_copy && !self.verified.is_guest(),
             }
+    }
+
+    /// Whether several releases use `found`, which another workload of the tenant has brought, or which the owner has in this cluster too.
+    fn shares(
+        &self,
+        built: &BuiltObject,
+        found: &DynamicObject,
+        owner: Option<&WorkloadKey>,
+    ) -> bool {
+        let is_named = built.object["metadata"]["annotations"][SHARED_ANNOTATION].is_string();
+        match owner {
+            Some(other) => {
+                (is_named || found.annotations().contains_key(SHARED_ANNOTATION))
+                    && other.owner == self.key().owner
+                    && other.namespace == self.key().namespace
+            }
+            None => is_named && !self.verified.is_guest() && !was_applied(found),
+        }
     }
 
     /// Whether `found` is a Service that stood in for a Service of this owner while its workload ran elsewhere.

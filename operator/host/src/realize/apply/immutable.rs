@@ -1,7 +1,10 @@
 //! Edits of immutable fields. API servers and webhooks word them in many ways, so the test is a dry run: the API server refuses the
 //! update, and would accept the object as a new object.
 
-use hanse_core::workload::{Departure, Manifest, OnImmutable};
+use hanse_core::{
+    data::has_other_store,
+    workload::{Departure, Manifest, OnImmutable},
+};
 use hanse_operator_member::cluster::CallError;
 
 use super::Round;
@@ -74,6 +77,12 @@ impl Round<'_> {
     /// Whether the user wants an object that cannot be changed to be made again.
     pub(super) fn may_recreate(&self, built: &BuiltObject) -> bool {
         built.on_immutable == OnImmutable::Recreate && self.is_recreatable(built)
+    }
+
+    /// Whether a `StatefulSet` gets or loses the stores of its ordinals. That restarts its pods in any case.
+    pub(super) fn changes_store(&self, built: &BuiltObject) -> bool {
+        let live = self.stores.live.get(&built.id);
+        live.is_some_and(|live| has_other_store(&built.object, &live, self.key()))
     }
 
     /// An object that holds data or other objects is never deleted for an edit.

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
+    data::is_added_by_driver,
     health::Health,
     workload::{Departure, VolumePolicy, references},
 };
@@ -69,6 +70,24 @@ impl Round<'_> {
             },
         )
         .await;
+    }
+
+    /// Removes the movers of former sets of volumes, because no volume may have two movers. Returns whether they are gone.
+    pub(super) async fn prune_movers(&mut self, kept: &BTreeSet<ObjectId>) -> bool {
+        let mut movers = self.leftovers(kept);
+        movers.retain(|id| id.is("apps", "Deployment") && is_added_by_driver(&id.name, self.key()));
+        if self.verified.spec().data.is_none() {
+            return true;
+        }
+        let pending = self
+            .remove_and_record(&movers, self.terms(Departure::Pruned))
+            .await;
+        if let Some(pending) = pending {
+            self.findings.waiting = Some(pending.into());
+        }
+        !movers
+            .iter()
+            .any(|id| self.inventory.objects.contains_key(id))
     }
 
     /// Removes the objects that left the list, as far as `objects` have taken their place.

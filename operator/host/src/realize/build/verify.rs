@@ -100,6 +100,11 @@ impl<'a> Verified<'a> {
         self.overridden.as_ref().unwrap_or(&self.written)
     }
 
+    /// The spec as its author wrote it.
+    pub(crate) fn written(&self) -> &WorkloadSpec {
+        &self.written
+    }
+
     /// Each manifest with this member's overrides, beside the manifest as it was written, by which all members know it.
     pub(crate) fn manifests(&self) -> impl Iterator<Item = (&Manifest, &Manifest)> {
         self.spec().manifests.iter().zip(&self.written.manifests)

@@ -1,18 +1,29 @@
-//! An application runs on the node of its mover, to which the volumes are attached. If it does not fit there, the mover leaves for a
-//! moment: the application then takes any node, and the mover returns beside it.
+//! Keeps the movers beside the application's pods, and tells them their orders.
+//!
+//! A pod chooses its node, and its mover follows. Only the pods of an earlier edition require their mover's node. If they do not fit
+//! there, the mover leaves for a moment: the application then takes any node, and the mover returns beside it.
 
 use std::time::Duration;
 
 use hanse_core::{
-    data::{DATA_LABEL, DATA_NODE_LABEL, Role, waits_for_a_node},
+    data::{DATA_LABEL, DATA_NODE_LABEL, Role, is_mover, waits_for_a_node, with_mover_beside},
+    id::{Digest, WorkloadKey},
     workload::DataDriver,
 };
+use hanse_operator_member::cluster::agenda::Next;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::ListParams;
-use serde_json::json;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
+use tracing::warn;
 
 use super::Copies;
-use crate::realize::{build::Built, state::Unschedulable};
+use crate::realize::{
+    build::Built,
+    objects::{Actor, PodAction, id::ObjectId},
+    state::{Told, Unschedulable},
+};
 
 /// The mover leaves for this long in each period. Its pod ends within 2 s, and the scheduler retries a pod within 10 s.
 const AWAY: Duration = Duration::from_secs(20);
@@ -20,23 +31,119 @@ const AWAY: Duration = Duration::from_secs(20);
 /// In the rest of the period the mover serves its followers, so that a workload that fits on no node can still be drained.
 const PERIOD: Duration = Duration::from_mins(1);
 
+/// A kubelet that works has removed a pod this long after the end of the pod's grace period.
+const REMOVED_WITHIN: SignedDuration = SignedDuration::from_secs(15);
+
+/// A change of this annotation has the kubelet renew a pod's Secrets at once, and not within a minute.
+const ORDERS_ANNOTATION: &str = "hanse.dev/orders";
+
+/// The kubelet may see the pod's change before the Secret's, so the annotation changes once more after this time.
+const TELL_AGAIN: Duration = Duration::from_secs(1);
+
+/// The Secret of movers that take their role from it.
+pub(crate) struct Orders {
+    secret: ObjectId,
+    digest: Digest,
+}
+
+impl Orders {
+    pub(crate) fn of(built: &Built<'_>) -> Option<Self> {
+        let name = format!("hanse-data-{}", built.verified.key().id());
+        let mut objects = built.objects.iter();
+        let secret = objects.find(|it| it.id.is("", "Secret") && it.id.name == name)?;
+        let mut orders = secret.object["data"].clone();
+        orders.as_object_mut()?.remove("password");
+        orders.get("role").is_some().then(|| Self {
+            secret: secret.id.clone(),
+            digest: Digest(Sha256::digest(orders.to_string()).into()),
+        })
+    }
+}
+
 impl Copies<'_> {
-    /// Scales the mover in `built` to zero while it is to be away.
-    pub(crate) async fn free_the_node(&self, built: &mut Built<'_>) {
-        let (workloads, objects) = (self.stores.workloads, self.stores.objects);
+    /// Gives each mover of a primary in `built` the node of its application's pod.
+    pub(crate) async fn place_movers(&self, built: &mut Built<'_>) {
         let (verified, key) = (&built.verified, built.verified.key());
-        let driver = verified.spec().data.as_ref().map(|data| data.driver);
-        if driver != Some(DataDriver::Volumes) {
+        let (spec, role) = (verified.spec(), verified.placement().role);
+        if spec.data.as_ref().map(|data| data.driver) != Some(DataDriver::Volumes) {
             return;
         }
-        let is_unready = workloads.with(key, |state| state.unready_since).is_some();
-        let mut waits = false;
-        if is_unready && verified.placement().role == Some(Role::Primary) {
-            let which = ListParams::default().labels(&format!("{DATA_NODE_LABEL}={}", key.id()));
-            let pods = objects.pods(&verified.consent().namespace, &which).await;
-            waits = pods.is_ok_and(|pods| waits_for_a_node(&pods));
+        let is_source = spec.has_source_in(&self.stores.cluster.member);
+        let follows_pods = (is_source || spec.is_whole()) && role.is_some_and(Role::serves);
+        let is_unready = self
+            .stores
+            .workloads
+            .with(key, |state| state.unready_since)
+            .is_some();
+        let mut pods = Vec::new();
+        if follows_pods || is_unready && role == Some(Role::Primary) {
+            let mut which =
+                ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");
+            // The pods of a source may lack the label.
+            if !is_source {
+                which = which.labels(&format!("{DATA_NODE_LABEL}={}", key.id()));
+            }
+            let listed = self
+                .stores
+                .objects
+                .pods(&verified.consent().namespace, &which)
+                .await;
+            pods = listed.unwrap_or_default();
+            self.free_from_dead_nodes(key, &pods).await;
         }
-        let is_away = workloads.update(key, |state| {
+        let is_away = self.note_wait(key, !follows_pods && waits_for_a_node(&pods));
+        for mover in built.objects.iter_mut().filter(|it| is_mover(&it.object)) {
+            if is_away {
+                mover.object["spec"]["replicas"] = json!(0);
+            } else if follows_pods {
+                let running = self.stores.live.get(&mover.id).unwrap_or_default();
+                mover.object = with_mover_beside(&mover.object, &running, &pods);
+                let nodes =
+                    |it: &Value| it["spec"]["template"]["spec"]["affinity"]["nodeAffinity"].clone();
+                if nodes(&mover.object) != nodes(&running) {
+                    let workloads = self.stores.workloads;
+                    workloads.with(key, |state| {
+                        state.record.as_mut()?.objects.remove(&mover.id)
+                    });
+                }
+            }
+        }
+    }
+
+    /// A pod on a dead node stays terminating. Its mover's Deployment would wait for it, and the scheduler would keep the application
+    /// beside it. The application's own pod is not deleted: that is as safe as it is without Hanse, and the cluster's to decide.
+    async fn free_from_dead_nodes(&self, key: &WorkloadKey, pods: &[Value]) {
+        let overdue = self.stores.cluster.clock.now().0 - REMOVED_WITHIN;
+        for pod in pods {
+            let metadata = &pod["metadata"];
+            let deadline = metadata["deletionTimestamp"]
+                .as_str()
+                .and_then(|time| time.parse::<Timestamp>().ok());
+            if metadata["labels"][DATA_NODE_LABEL] != key.id()
+                || deadline.is_none_or(|deadline| deadline > overdue)
+            {
+                continue;
+            }
+            let unlabel = json!({"metadata": {"labels": {DATA_NODE_LABEL: null}}});
+            let action = if metadata["labels"][DATA_LABEL].is_null() {
+                PodAction::Merge(&unlabel)
+            } else {
+                PodAction::DeleteAtOnce
+            };
+            if let Err(error) = self
+                .stores
+                .objects
+                .change_pod(pod, action, Actor::of(self.stores.cluster))
+                .await
+            {
+                warn!(workload = %key, %error, "cannot free the workload from a pod on a dead node");
+            }
+        }
+    }
+
+    /// Notes whether the application waits for a node, and returns whether its mover is to be away now.
+    fn note_wait(&self, key: &WorkloadKey, waits: bool) -> bool {
+        self.stores.workloads.update(key, |state| {
             let before = state.unschedulable;
             let since = before.map_or_else(Instant::now, |wait| wait.since);
             let is_away = waits && since.elapsed().as_secs() % PERIOD.as_secs() < AWAY.as_secs();
@@ -47,11 +154,57 @@ impl Copies<'_> {
                 record.objects.clear();
             }
             is_away
-        });
-        for built in built.objects.iter_mut().filter(|_| is_away) {
-            if !built.object["spec"]["selector"]["matchLabels"][DATA_LABEL].is_null() {
-                built.object["spec"]["replicas"] = json!(0);
+        })
+    }
+
+    /// Has the kubelets hand the applied `orders` to the running movers.
+    pub(crate) async fn tell_movers(&self, key: &WorkloadKey, orders: Option<Orders>) -> Next {
+        let (workloads, objects) = (self.stores.workloads, self.stores.objects);
+        let is_applied = |orders: &Orders| {
+            let found = workloads.with(key, |state| {
+                state.record.as_ref()?.objects.get(&orders.secret).copied()
+            });
+            found.is_some()
+        };
+        let Some(Orders { secret, digest }) = orders.filter(is_applied) else {
+            return Next::Done;
+        };
+        let told = workloads
+            .with(key, |state| state.told)
+            .filter(|told| told.orders == digest);
+        match told.map(|told| told.again) {
+            Some(None) => return Next::Done,
+            Some(Some(due)) if due > Instant::now() => return Next::After(due - Instant::now()),
+            Some(Some(_)) | None => {}
+        }
+        let movers = ListParams::default().labels(&format!("{DATA_LABEL}={}", key.id()));
+        let Ok(pods) = objects.pods(&secret.namespace, &movers).await else {
+            return Next::Retry;
+        };
+        let change = json!({"metadata": {"annotations": {ORDERS_ANNOTATION: self.stores.cluster.clock.now_ms().to_string()}}});
+        for pod in &pods {
+            match objects
+                .change_pod(
+                    pod,
+                    PodAction::Merge(&change),
+                    Actor::of(self.stores.cluster),
+                )
+                .await
+            {
+                Err(error) if error.is_transient() => return Next::Retry,
+                Err(error) => {
+                    warn!(workload = %key, %error, "cannot annotate a mover, so it learns its role within a minute");
+                }
+                Ok(()) => {}
             }
         }
+        let again = told.is_none().then(|| Instant::now() + TELL_AGAIN);
+        workloads.update(key, |state| {
+            state.told = Some(Told {
+                orders: digest,
+                again,
+            });
+        });
+        again.map_or(Next::Done, |_| Next::After(TELL_AGAIN))
     }
 }

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt as _, stream::FuturesUnordered};
+use futures::{StreamExt as _, future::try_join_all, stream::FuturesUnordered};
 use hanse_core::{
     data::Sample,
     id::{Epoch, WorkloadKey},
@@ -30,8 +30,8 @@ const POLLS_AT_ONCE: usize = 32;
 struct Poll {
     key: WorkloadKey,
     target: Target,
-    /// The pod that answered last, if it need not be looked up again.
-    address: Option<IpAddr>,
+    /// The pods that answered last, if they need not be looked up again.
+    addresses: Vec<IpAddr>,
     /// The handover whose last copy is missing.
     handover: Option<Epoch>,
     /// Whether the result of a job is missing.
@@ -102,7 +102,7 @@ impl Copies<'_> {
                 polls.push(Poll {
                     key: key.clone(),
                     target: watched.target.clone(),
-                    address: watched.trusted_address(),
+                    addresses: watched.trusted_addresses(),
                     handover: watched.awaited_handover(),
                     lacks_result: watched.take_new_result(),
                 });
@@ -116,7 +116,7 @@ impl Copies<'_> {
         let polled = Polled {
             began: Instant::now(),
             began_ms: self.stores.cluster.clock.now_ms(),
-            answer: self.ask_pod(http, &poll).await,
+            answer: self.ask_pods(http, &poll).await,
         };
         let needs_round = workloads.with_copy(&poll.key, poll.target.epoch, |watched| {
             Some(watched.note(polled))
@@ -126,15 +126,36 @@ impl Copies<'_> {
         }
     }
 
+    /// The addresses of the pods, and one sample for the whole copy.
+    async fn ask_pods(
+        &self,
+        http: &reqwest::Client,
+        poll: &Poll,
+    ) -> Result<(Vec<IpAddr>, Sample), String> {
+        let asked = (0..poll.target.selectors.len()).map(|number| self.ask_pod(http, poll, number));
+        let (addresses, samples): (_, Vec<_>) = try_join_all(asked).await?.into_iter().unzip();
+        Ok((
+            addresses,
+            samples
+                .into_iter()
+                .reduce(Sample::with_set)
+                .unwrap_or_default(),
+        ))
+    }
+
     async fn ask_pod(
         &self,
         http: &reqwest::Client,
         poll: &Poll,
+        number: usize,
     ) -> Result<(IpAddr, Sample), String> {
         let probe = poll.target.probe;
-        let (address, is_ready) = match poll.address {
-            Some(address) => (address, false),
-            None => self.find_pod(&poll.target).await?,
+        let (address, is_ready) = match poll.addresses.get(number) {
+            Some(address) => (*address, false),
+            None => {
+                self.find_pod(&poll.target.namespace, &poll.target.selectors[number])
+                    .await?
+            }
         };
         let pod = SocketAddr::new(address, probe.port);
         if let Some((path, epoch)) = probe.copy_now.zip(poll.handover) {
@@ -181,9 +202,12 @@ impl Copies<'_> {
     }
 
     /// The address of the pod, and whether it is ready.
-    async fn find_pod(&self, target: &Target) -> Result<(IpAddr, bool), String> {
-        let which = running(&target.selector);
-        let pods = self.stores.objects.pods(&target.namespace, &which).await;
+    async fn find_pod(&self, namespace: &str, selector: &str) -> Result<(IpAddr, bool), String> {
+        let pods = self
+            .stores
+            .objects
+            .pods(namespace, &running(selector))
+            .await;
         let pods = pods.map_err(|error| format!("its pods cannot be listed: {error}"))?;
         pods.iter()
             .find_map(|pod| {
@@ -192,6 +216,6 @@ impl Copies<'_> {
                     conditions.any(|found| found["type"] == "Ready" && found["status"] == "True");
                 Some((address_of(pod)?, is_ready))
             })
-            .ok_or_else(|| format!("no pod with the labels {} runs", target.selector))
+            .ok_or_else(|| format!("no pod with the labels {selector} runs"))
     }
 }

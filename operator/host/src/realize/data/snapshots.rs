@@ -1,9 +1,15 @@
 //! Takes the snapshots that a primary's mover orders, and deletes their objects once the mover has dropped the order.
 
-use std::{collections::BTreeSet, net::SocketAddr, ops::ControlFlow, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    ops::ControlFlow,
+    time::Duration,
+};
 
+use futures::future::join_all;
 use hanse_core::{
-    data::{DATA_LABEL, SNAPSHOT_LABEL, Snapshot},
+    data::{SNAPSHOT_LABEL, Snapshot},
     id::WorkloadKey,
     workload::DataDriver,
 };
@@ -27,6 +33,9 @@ use crate::realize::{
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
+/// The application stands still from a mover's order until this host has seen the cut.
+const LOOK_IN_PAUSES: Duration = Duration::from_millis(200);
+
 /// The snapshot controller also reports a conflict between its own writes as an error, until its next attempt.
 const ERROR_LASTS: Duration = Duration::from_secs(10);
 
@@ -38,7 +47,19 @@ enum Step {
     Reads(SocketAddr),
     Failed(String),
     /// The object that is not ready, and the remedy if that lasts.
-    Awaits(String),
+    Awaits {
+        is_cut: bool,
+        cause: &'static str,
+    },
+    /// The storage has cut the snapshots, and is still uploading them. That may take hours, and a new snapshot would take as long.
+    Uploads,
+}
+
+/// The news for a mover about an order.
+enum Reply {
+    Nothing,
+    Cut,
+    Answer(SnapshotAnswer),
 }
 
 impl Copies<'_> {
@@ -49,33 +70,39 @@ impl Copies<'_> {
         chore: &Snapshots,
     ) -> Next {
         let workloads = self.stores.workloads;
-        let known = workloads.with_chore(key, |progress| progress.mover.take());
-        let mover = match known {
-            Some(mover) => Some(mover),
-            None => self.find_mover(key, chore).await,
+        let serve = async |(name, selector): &(String, String)| {
+            let known = workloads.with_chore(key, |progress| progress.movers.remove(name));
+            let mut mover = match known {
+                Some(mover) => mover,
+                None => self.find_mover(&chore.namespace, name, selector).await?,
+            };
+            self.serve_mover(http, key, chore, &mut mover).await?;
+            workloads.with_chore(key, |progress| progress.movers.insert(name.clone(), mover))
         };
-        if let Some(mut mover) = mover
-            && self
-                .serve_mover(http, key, chore, &mut mover)
-                .await
-                .is_some()
-        {
-            workloads.with_chore(key, |progress| progress.mover.replace(mover));
-        }
-        Next::After(LOOK_EVERY)
+        join_all(chore.movers.iter().map(serve)).await;
+        Next::After(if chore.pauses {
+            LOOK_IN_PAUSES
+        } else {
+            LOOK_EVERY
+        })
     }
 
-    async fn find_mover(&self, key: &WorkloadKey, chore: &Snapshots) -> Option<Mover> {
-        let objects = self.stores.objects;
-        let which = running(&format!("{DATA_LABEL}={}", key.id()));
-        let pods = objects.pods(&chore.namespace, &which).await.ok()?;
+    async fn find_mover(&self, namespace: &str, name: &str, selector: &str) -> Option<Mover> {
+        let pods = self
+            .stores
+            .objects
+            .pods(namespace, &running(selector))
+            .await
+            .ok()?;
         pods.iter().find_map(|pod| {
             let metadata = &pod["metadata"];
             Some(Mover {
+                name: name.to_owned(),
                 address: address_of(pod)?,
                 pod: json!({"metadata": {"name": metadata["name"], "uid": metadata["uid"]}}),
                 orders: None,
                 base: None,
+                uploads: BTreeMap::new(),
             })
         })
     }
@@ -93,10 +120,12 @@ impl Copies<'_> {
         let listed = self.request(http.get(&url)).await?;
         let orders: Vec<SnapshotOrder> = serde_json::from_str(&listed).ok()?;
         for order in orders.iter().filter(|order| !order.is_answered) {
-            let Some(answer) = self.answer(key, chore, mover, order).await else {
-                continue;
+            let answer = match self.answer(key, chore, mover, order).await {
+                Reply::Answer(answer) => Some(answer),
+                Reply::Cut if chore.pauses => None,
+                Reply::Cut | Reply::Nothing => continue,
             };
-            if answer.is_ok() {
+            if matches!(answer, Some(Ok(_))) {
                 mover.base = Some(order.id);
             }
             let post = http.post(format!("{url}?id={}", order.id));
@@ -108,6 +137,7 @@ impl Copies<'_> {
             .orders
             .as_ref()
             .is_none_or(|known| !known.is_subset(&ids));
+        mover.uploads.retain(|id, _| ids.contains(id));
         mover.orders = Some(ids);
         if has_leftovers && let Err(error) = self.delete_leftovers(chore, mover).await {
             warn!(workload = %key, %error, "cannot delete the objects of a snapshot");
@@ -116,29 +146,34 @@ impl Copies<'_> {
         Some(())
     }
 
-    /// `None` while the order has to wait.
     async fn answer(
         &self,
         key: &WorkloadKey,
         chore: &Snapshots,
-        mover: &Mover,
+        mover: &mut Mover,
         order: &SnapshotOrder,
-    ) -> Option<SnapshotAnswer> {
+    ) -> Reply {
         if chore.hands_over {
-            return Some(Err(
+            return Reply::Answer(Err(
                 "the primary hands over, and its last copy needs no snapshot".to_owned(),
             ));
         }
         let step = self.advance(key, &chore.namespace, mover, order.id).await;
+        let upload = mover.uploads.get(&order.id).copied().unwrap_or_default();
         let cause = match step.unwrap_or_else(|error| Step::Failed(with_remedy(&error))) {
-            Step::Reads(address) => return Some(Ok(address)),
+            Step::Reads(address) => return Reply::Answer(Ok(address)),
             Step::Failed(cause) if order.age > ERROR_LASTS => cause,
-            Step::Awaits(object) if order.age > chore.max_loss => {
-                format!("`data.maxLoss` has passed, and {object}")
+            Step::Awaits { cause, .. } if order.age.saturating_sub(upload) > chore.max_loss => {
+                format!("`data.maxLoss` has passed, and {cause}")
             }
-            Step::Failed(_) | Step::Awaits(_) => return None,
+            Step::Uploads => {
+                mover.uploads.insert(order.id, order.age);
+                return Reply::Cut;
+            }
+            Step::Awaits { is_cut: true, .. } => return Reply::Cut,
+            Step::Failed(_) | Step::Awaits { .. } => return Reply::Nothing,
         };
-        Some(Err(cause.chars().take(MAX_CAUSE_CHARS).collect()))
+        Reply::Answer(Err(cause.chars().take(MAX_CAUSE_CHARS).collect()))
     }
 
     /// Applies the objects of an order, as far as the earlier objects are ready.
@@ -150,37 +185,51 @@ impl Copies<'_> {
         order: u32,
     ) -> Result<Step, CallError> {
         let [deployments, claims, _] = Snapshot::KINDS;
-        let name = format!("hanse-data-{}", key.id());
         let deployment = self
-            .fetch(&ObjectId::named(namespace, deployments, &name))
+            .fetch(&ObjectId::named(namespace, deployments, &mover.name))
             .await?;
-        let snapshot = Snapshot::new(key, order, &mover.pod, &deployment);
-        let taken = self.put(namespace, &snapshot.volume_snapshot()).await?;
-        if taken["status"]["readyToUse"] != true {
-            return Ok(match taken["status"]["error"]["message"].as_str() {
-                Some(error) => Step::Failed(error.to_owned()),
-                None => Step::Awaits(
-                    "the VolumeSnapshot is not ready; check the snapshot controller".to_owned(),
-                ),
-            });
+        let first = Snapshot::new(key, order, &mover.pod, &deployment);
+        let mut taken = Vec::new();
+        for snapshot in first.of_each_claim() {
+            let object = self.put(namespace, &snapshot.volume_snapshot()).await?;
+            taken.push((snapshot, object));
         }
-        let original = self
-            .fetch(&ObjectId::named(namespace, claims, snapshot.source()))
-            .await?;
-        let claim = self
-            .put(namespace, &snapshot.claim(&original, &taken))
-            .await?;
-        self.put(namespace, &snapshot.reader()).await?;
+        let states = || taken.iter().map(|(_, object)| &object["status"]);
+        if states().any(|status| status["readyToUse"] != true) {
+            return Ok(
+                match states().find_map(|status| status["error"]["message"].as_str()) {
+                    Some(error) => Step::Failed(error.to_owned()),
+                    None if states().all(|status| status["creationTime"].is_string()) => {
+                        Step::Uploads
+                    }
+                    None => Step::Awaits {
+                        is_cut: false,
+                        cause: "the VolumeSnapshot is not ready; check the snapshot controller",
+                    },
+                },
+            );
+        }
+        let mut cause = "the reader's pod does not run; see the Events of the namespace";
+        for (snapshot, object) in &taken {
+            let original = self
+                .fetch(&ObjectId::named(namespace, claims, snapshot.source()))
+                .await?;
+            let claim = self
+                .put(namespace, &snapshot.claim(&original, object))
+                .await?;
+            if claim["status"]["phase"] != "Bound" {
+                cause = "the snapshot's claim is not bound; see the Events of the namespace";
+            }
+        }
+        self.put(namespace, &first.reader()).await?;
         let which = running(&format!("{SNAPSHOT_LABEL}={order}"));
         let pods = self.stores.objects.pods(namespace, &which).await?;
         Ok(match pods.iter().find_map(address_of) {
             Some(address) => Step::Reads(SocketAddr::new(address, Snapshot::PORT)),
-            None if claim["status"]["phase"] == "Bound" => Step::Awaits(
-                "the reader's pod does not run; see the Events of the namespace".to_owned(),
-            ),
-            None => Step::Awaits(
-                "the snapshot's claim is not bound; see the Events of the namespace".to_owned(),
-            ),
+            None => Step::Awaits {
+                is_cut: true,
+                cause,
+            },
         })
     }
 

@@ -14,11 +14,14 @@ use super::{Actor, Objects, Write, id::ObjectId};
 /// A change of this annotation ends the backoff of a controller whose pods were denied.
 const RELEASED_ANNOTATION: &str = "hanse.dev/released";
 
-const NO_POLICY: &str =
-    "the admission policy that holds its pods; if that lasts, check the chart value `rbac.sources`";
+const NO_POLICY: &str = "the admission policy that holds its pods; if that lasts, check the chart value `rbac.sources`, and restart \
+    an API server that has seen the policy's binding deleted";
 
 /// The key in the `ConfigMap` of a hold during which this member was a standby.
 const FOLLOWED: &str = "followed";
+
+/// The key in the `ConfigMap` of a hold whose pods get fences, whether it is open or closed.
+pub(crate) const FENCED: &str = "fenced";
 
 /// The hold of one workload. Each method that returns `Some` names the cause of a wait.
 pub(crate) struct Holder<'a> {
@@ -27,18 +30,16 @@ pub(crate) struct Holder<'a> {
     pub(crate) key: &'a WorkloadKey,
     pub(crate) namespace: &'a str,
     pub(crate) hold: &'a Hold,
+    /// Whether the workload asks for fences.
+    pub(crate) has_fences: bool,
 }
 
 impl Holder<'_> {
     /// Denies new pods, and deletes the running pods. With `follows`, the mover may change the volumes while the hold is closed.
     pub(crate) async fn close(&self, follows: bool) -> Result<Option<String>, CallError> {
-        let mut closed = self.hold.closed(self.key);
-        if follows
-            || self
-                .config_map()
-                .await?
-                .is_some_and(|found| found[FOLLOWED] == "true")
-        {
+        let found = self.config_map().await?.unwrap_or_default();
+        let mut closed = self.closed(self.has_fences && found[FENCED] == "true");
+        if follows || found[FOLLOWED] == "true" {
             closed["data"][FOLLOWED] = json!("true");
         }
         self.put(&closed).await?;
@@ -80,13 +81,12 @@ impl Holder<'_> {
     /// Admits the application's pods, and has their controllers try again at once. Volumes that have followed wait for the mover's last
     /// restore.
     pub(crate) async fn open(&self, is_restored: bool) -> Result<Option<String>, CallError> {
-        let found = self.config_map().await?;
-        if found.is_none_or(|found| {
-            found["wasClosed"] != "true" || found[FOLLOWED] == "true" && !is_restored
-        }) {
+        let found = self.config_map().await?.unwrap_or_default();
+        if found["wasClosed"] != "true" || found[FOLLOWED] == "true" && !is_restored {
             return Ok(None);
         }
-        self.put(&Hold::open(self.key, true)).await?;
+        let is_fenced = self.has_fences && found[FENCED] == "true";
+        self.put(&self.opened(is_fenced, true)).await?;
         if self.denies(&self.hold.application_pod(self.key)).await? {
             return Ok(Some("the API server to admit its pods".to_owned()));
         }
@@ -112,8 +112,57 @@ impl Holder<'_> {
                 .merge(&ObjectId::of_object(self.namespace, &set), "v1", &wake)
                 .await?;
         }
-        self.put(&Hold::open(self.key, false)).await?;
+        self.put(&self.opened(is_fenced, false)).await?;
         Ok(None)
+    }
+
+    /// Whether the policy admits only pods with a fence.
+    pub(crate) async fn requires_fences(&self) -> Result<bool, CallError> {
+        Ok(self
+            .config_map()
+            .await?
+            .is_some_and(|found| found[FENCED] == "true"))
+    }
+
+    /// Has the webhook add fences and the policy require them, or ends both. The hold stays open or closed.
+    pub(crate) async fn require_fences(&self, is_fenced: bool) -> Result<(), CallError> {
+        let Some(found) = self.objects.get(&self.id(), "v1").await? else {
+            return Ok(());
+        };
+        let data = &found.data["data"];
+        let is_closed =
+            data["admits"].is_null() && (data["selectors"] != "" || data["claims"] != "");
+        let mut wanted = if is_closed {
+            self.closed(is_fenced)
+        } else {
+            self.opened(is_fenced, data["wasClosed"] == "true")
+        };
+        if let Some(followed) = data.get(FOLLOWED) {
+            wanted["data"][FOLLOWED] = followed.clone();
+        }
+        if wanted["data"] == *data {
+            return Ok(());
+        }
+        // The end of the lease may have closed it meanwhile.
+        wanted["metadata"]["resourceVersion"] = json!(found.metadata.resource_version);
+        self.put(&wanted).await
+    }
+
+    fn closed(&self, is_fenced: bool) -> Value {
+        let mut map = self.hold.closed(self.key);
+        if is_fenced {
+            map["data"][FENCED] = json!("true");
+        }
+        map
+    }
+
+    fn opened(&self, is_fenced: bool, was_closed: bool) -> Value {
+        if !is_fenced {
+            return Hold::open(self.key, was_closed);
+        }
+        let mut map = self.hold.open_to_fenced(self.key, was_closed);
+        map["data"][FENCED] = json!("true");
+        map
     }
 
     /// Deletes the `ConfigMap` of a hold that is open.
@@ -152,14 +201,20 @@ impl Holder<'_> {
         written.await.map(drop)
     }
 
+    /// The pod as the API server would create it.
+    pub(crate) async fn try_pod(&self, pod: &Value) -> Result<Value, CallError> {
+        let (id, actor) = (
+            ObjectId::of_object(self.namespace, pod),
+            Actor::of(self.cluster),
+        );
+        self.objects
+            .write(&id, "v1", pod, Write::TryCreate, actor)
+            .await
+    }
+
     /// Whether the policy denies a dry run of `pod`. Another refusal, as by a quota, comes after the policy.
     async fn denies(&self, pod: &Value) -> Result<bool, CallError> {
-        let id = ObjectId::of_object(self.namespace, pod);
-        match self
-            .objects
-            .write(&id, "v1", pod, Write::TryCreate, Actor::of(self.cluster))
-            .await
-        {
+        match self.try_pod(pod).await {
             Err(error) if error.to_string().contains(HELD) => Ok(true),
             Err(error) if error.is_transient() || error.lacks_rights() => Err(error),
             Ok(_) | Err(_) => Ok(false),

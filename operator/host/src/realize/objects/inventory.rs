@@ -15,7 +15,7 @@ use hanse_core::{
     id::{Epoch, FederationId, Generation, PublicKey, WorkloadKey},
     rollout::Assignment,
     slice::FederationView,
-    source::Hold,
+    source::{Admission, Hold},
     tenure::Terms,
     workload::{Bundle, GroupKind, ScalePath, Stop},
 };
@@ -103,6 +103,9 @@ pub(crate) struct Observed {
     pub(crate) runs: bool,
     /// The pods of a `Single`.
     pub(crate) hold: Option<Hold>,
+    /// The additions to these pods, if they get fences. The webhook of either operator reads them here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) admission: Option<Admission>,
 }
 
 /// This member's part in a tenure. An operator without a lease believes only this record, because its slice may be old.

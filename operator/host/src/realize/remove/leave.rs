@@ -56,6 +56,22 @@ impl Remover<'_> {
         Ok(())
     }
 
+    /// Replaces the pods with a fence in a source, which mount the movers' stores. Returns the cause of a wait.
+    pub(super) async fn unfence_source(
+        &self,
+        key: &WorkloadKey,
+        inventory: &Inventory,
+        removal: Removal,
+    ) -> Result<Option<String>, CallError> {
+        let Some(observed) = inventory.source.as_ref().filter(|_| removal.deleted) else {
+            return Ok(None);
+        };
+        let roll = self.tenures.call_roll(key, removal.epoch).await?;
+        self.sources
+            .replace_fenced(key, observed, roll.waited >= REPLACED_WITHIN)
+            .await
+    }
+
     /// The cause of a wait while a pod that stays still needs passes. These end with the confirmation of the removal.
     pub(super) async fn await_fences(
         &self,

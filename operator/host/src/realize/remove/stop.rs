@@ -192,14 +192,24 @@ impl Stopper<'_> {
     async fn hold_sources(&self, due: &[WorkloadKey]) {
         let sources: Vec<_> = {
             let inventories = self.stores.inventories.lock();
-            let sources = due
-                .iter()
-                .filter_map(|key| Some((key.clone(), inventories.get(key)?.source.clone()?)));
+            let sources = due.iter().filter_map(|key| {
+                let inventory = inventories.get(key)?;
+                Some((
+                    key.clone(),
+                    inventory.source.clone()?,
+                    self.is_frozen(key, inventory),
+                ))
+            });
             sources.collect()
         };
-        let hold = async |(key, observed): (WorkloadKey, Box<Observed>)| {
-            if let Ok(Err(error)) = timeout(STOPS_WITHIN, self.sources.stop(&key, &observed)).await
-            {
+        let hold = async |(key, observed, is_frozen): (WorkloadKey, Box<Observed>, bool)| {
+            let stop = async {
+                if is_frozen && self.sources.has_only_fenced_pods(&key, &observed).await? {
+                    return Ok(None);
+                }
+                self.sources.stop(&key, &observed).await
+            };
+            if let Ok(Err(error)) = timeout(STOPS_WITHIN, stop).await {
                 warn!(workload = %key, %error, "cannot hold the workload after this member's lease expired; retrying");
             }
         };

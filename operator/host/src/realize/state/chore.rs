@@ -1,6 +1,10 @@
 //! The work for `spec.data` that depends on the objects of a running workload, and so is not part of its rounds.
 
-use std::{collections::BTreeSet, net::IpAddr, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    time::Duration,
+};
 
 use hanse_core::{
     data::{CopyReport, Role},
@@ -9,7 +13,7 @@ use hanse_core::{
 };
 use serde_json::Value;
 
-use super::Workloads;
+use super::{Workloads, copy::selectors};
 use crate::realize::{build::verify::Verified, objects::id::ObjectId};
 
 #[derive(Clone, PartialEq)]
@@ -25,6 +29,10 @@ pub(crate) struct Snapshots {
     /// A snapshot that takes longer gives no current copy.
     pub(crate) max_loss: Duration,
     pub(crate) hands_over: bool,
+    /// Whether the application is paused until the snapshots are cut.
+    pub(crate) pauses: bool,
+    /// The name of each mover, with the label selector of its pod.
+    pub(crate) movers: Vec<(String, String)>,
 }
 
 /// Saves a diverged database.
@@ -38,6 +46,8 @@ pub(crate) struct Save {
 /// A primary's mover, as long as it answers.
 #[derive(Clone)]
 pub(crate) struct Mover {
+    /// The name of its Deployment.
+    pub(crate) name: String,
     pub(crate) address: IpAddr,
     /// The name and the uid of its pod.
     pub(crate) pod: Value,
@@ -45,11 +55,13 @@ pub(crate) struct Mover {
     pub(crate) orders: Option<BTreeSet<u32>>,
     /// The last order that got a reader. Its snapshot stays, because most storage takes the next snapshot as a difference.
     pub(crate) base: Option<u32>,
+    /// For how long the storage has uploaded the snapshots of each order.
+    pub(crate) uploads: BTreeMap<u32, Duration>,
 }
 
 pub(crate) struct Progress {
     pub(crate) chore: Chore,
-    pub(crate) mover: Option<Mover>,
+    pub(crate) movers: BTreeMap<String, Mover>,
     pub(crate) report: Option<CopyReport>,
 }
 
@@ -63,6 +75,8 @@ impl Chore {
                 namespace: namespace.clone(),
                 max_loss: rules.max_loss(),
                 hands_over: role == Role::Source,
+                pauses: spec.pauses_for_copies(),
+                movers: selectors(verified),
             }));
         }
         if !placement.orders.saves || role != Role::Diverged {
@@ -91,7 +105,7 @@ impl Workloads {
             if is_new {
                 state.chore = Some(Box::new(Progress {
                     chore,
-                    mover: None,
+                    movers: BTreeMap::new(),
                     report: None,
                 }));
             }

@@ -48,7 +48,8 @@ pub(crate) struct Target {
     pub(crate) role: Role,
     pub(crate) probe: &'static Probe,
     pub(crate) namespace: String,
-    pub(crate) selector: String,
+    /// The label selector of each pod that has a part of the copy.
+    pub(crate) selectors: Vec<String>,
     max_loss: Duration,
     reached_for: Duration,
     consistency: Consistency,
@@ -64,7 +65,8 @@ pub(crate) struct Watched {
     pub(crate) target: Target,
     /// When it got its role.
     since: Instant,
-    address: Option<IpAddr>,
+    /// The addresses of the pods that have answered last, in the order of their selectors.
+    addresses: Vec<IpAddr>,
     due: Instant,
     /// A pod gets one request at a time.
     pub(crate) is_asked: bool,
@@ -91,7 +93,20 @@ pub(crate) struct Watched {
 pub(crate) struct Polled {
     pub(crate) began: Instant,
     pub(crate) began_ms: u64,
-    pub(crate) answer: Result<(IpAddr, Sample), String>,
+    pub(crate) answer: Result<(Vec<IpAddr>, Sample), String>,
+}
+
+/// The name of each mover or database, with the label selector of its pod.
+pub(crate) fn selectors(verified: &Verified<'_>) -> Vec<(String, String)> {
+    let mut selectors = Vec::new();
+    for (name, labels) in verified.spec().data_endpoints(verified.key()) {
+        let labels = labels.as_object().into_iter().flatten();
+        let labels: Vec<_> = labels
+            .filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)))
+            .collect();
+        selectors.push((name, labels.join(",")));
+    }
+    selectors
 }
 
 impl Target {
@@ -104,17 +119,15 @@ impl Target {
             Role::Primary => !verified.is_idle(),
             Role::Source | Role::Diverged => driver.probe.writable.is_some(),
         };
-        let (_, labels) = (driver.endpoint)(spec, verified.key());
-        let labels = labels.as_object()?.iter();
-        let labels: Vec<_> = labels
-            .filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)))
-            .collect();
         is_polled.then_some(Self {
             epoch: placement.epoch,
             role,
             probe: &driver.probe,
             namespace: verified.consent().namespace.clone(),
-            selector: labels.join(","),
+            selectors: selectors(verified)
+                .into_iter()
+                .map(|(_, selector)| selector)
+                .collect(),
             max_loss: spec.data.as_ref()?.max_loss(),
             reached_for: REACHED_FOR + Duration::from_secs(spec.grace_seconds().into()),
             consistency: spec.data.as_ref()?.consistency,
@@ -153,7 +166,7 @@ impl Watched {
         Self {
             target,
             since: now,
-            address: None,
+            addresses: Vec::new(),
             due: now,
             is_asked: false,
             polled_results: 0,
@@ -188,12 +201,17 @@ impl Watched {
     }
 
     /// The primary of a database may change within this cluster, and only that pod can tell whether writes have ended.
-    pub(crate) fn trusted_address(&self) -> Option<IpAddr> {
-        self.address.filter(|_| match self.target.role {
+    pub(crate) fn trusted_addresses(&self) -> Vec<IpAddr> {
+        let are_trusted = match self.target.role {
             Role::Follower { .. } => true,
             Role::Primary => !self.refuses_writes && !self.target.is_serving_mover(),
             Role::Source | Role::Diverged => false,
-        })
+        };
+        if are_trusted {
+            self.addresses.clone()
+        } else {
+            Vec::new()
+        }
     }
 
     fn hurries(&self) -> bool {
@@ -213,11 +231,12 @@ impl Watched {
         let is_newly_proven =
             self.note_proof(polled.answer.as_ref().ok().map(|(_, sample)| sample));
         match polled.answer {
-            Ok((address, sample)) => {
+            Ok((addresses, sample)) => {
                 // Another instance of the database may have taken over the stream from the primary.
                 let is_cut_off =
                     sample.is_disconnected && matches!(self.target.role, Role::Follower { .. });
-                (self.address, self.failures) = ((!is_cut_off).then_some(address), 0);
+                self.addresses = if is_cut_off { Vec::new() } else { addresses };
+                self.failures = 0;
                 self.has_taken_role |= self.target.role.is_proven_by(&sample);
                 self.note_sample(sample, polled.began);
             }
@@ -259,7 +278,7 @@ impl Watched {
     }
 
     fn note_failure(&mut self, error: String) {
-        (self.address, self.failures) = (None, self.failures.saturating_add(1));
+        (self.addresses, self.failures) = (Vec::new(), self.failures.saturating_add(1));
         if self.failures < FAILURES_TO_REPORT {
             return;
         }
@@ -390,6 +409,10 @@ impl Workloads {
                     watched.since = Instant::now();
                     watched.due = Instant::now();
                     watched.failures = 0;
+                }
+                // The copy lacks a new set of volumes.
+                if watched.target.selectors != target.selectors {
+                    (watched.addresses, watched.age) = (Vec::new(), None);
                 }
                 if watched.target.quorum != target.quorum {
                     (watched.attestation, watched.due) = (None, Instant::now());

@@ -45,6 +45,8 @@ pub(crate) struct Findings {
     pub(crate) contested: Vec<(String, Duration)>,
     /// The cause of the next step's wait.
     pub(crate) waiting: Option<Wait>,
+    /// Why a failover from or to this member would not work as specified. It does not keep the placement from being ready.
+    pub(crate) unprepared: Option<String>,
     /// The kinds of which an object has to change before a refused call can succeed.
     pub(crate) waits_for: BTreeSet<Watch>,
 }
@@ -79,6 +81,7 @@ impl Findings {
 
     /// Puts the findings into the report.
     pub(super) fn explain(&self, report: &mut PlacementReport) {
+        report.unprepared = self.unprepared.as_deref().map(|why| bounded(why).into());
         // A wave that waits for a failed task waits for an edit, so the report keeps the failure.
         let has_failed = report.phase == PlacementPhase::Failed && !self.has_refusals();
         if let Some(message) = self.words().filter(|_| !has_failed) {

@@ -75,3 +75,53 @@ fn a_hard_stop_is_certain_for_one_lost_lease_only() {
     ledger.expire(&["two"]);
     assert!(!ledger.may_start_in_one());
 }
+
+/// A source in `four`, whose pod has `label`.
+fn fenced_source(label: &str) -> WorkloadSpec {
+    let template =
+        json!({"metadata": {"labels": {"app": label}}, "spec": {"containers": [{"name": "web"}]}});
+    let pods = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {"template": template}});
+    let mut spec = sources::sourced("four");
+    spec.manifests.push(Manifest::try_from(pods).unwrap());
+    (spec.failover.fencing, spec.failover.hard_stop) = (FencedBy::Sidecar, true);
+    spec.choose_edition(None, Level::NEWEST);
+    spec
+}
+
+impl Ledger {
+    fn confirm_fences(&mut self, sender: u8, generation: Generation) {
+        let workload = workload(WEB);
+        accepted(self.ask(
+            sender,
+            &Command::ConfirmFences {
+                workload,
+                generation,
+            },
+        ));
+    }
+}
+
+#[test]
+fn a_source_stops_hard_only_after_its_own_member_has_confirmed_the_fences() {
+    for (sender, is_early) in [(None, false), (Some(1), false), (Some(4), true)] {
+        let mut ledger = sources::upgraded_to(Level::NEWEST);
+        ledger.put(fenced_source("web"));
+        ledger.place(&["four"]);
+        if let Some(sender) = sender {
+            ledger.confirm_fences(sender, ledger.generation(WEB));
+        }
+        assert_eq!(ledger.fails_over_early("four"), is_early, "{sender:?}");
+    }
+}
+
+#[test]
+fn a_version_with_other_pods_needs_a_confirmation_of_its_own() {
+    let mut ledger = sources::upgraded_to(Level::NEWEST);
+    ledger.put(fenced_source("web"));
+    ledger.place(&["four"]);
+    let first = ledger.generation(WEB);
+    ledger.confirm_fences(4, first);
+    ledger.put(fenced_source("other"));
+    ledger.confirm_fences(4, first);
+    assert!(!ledger.fails_over_early("four"));
+}

@@ -93,6 +93,7 @@ fn report(epoch: Epoch, generation: Generation, ready: u32) -> Arc<PlacementRepo
         endpoints: None,
         is_failing: false,
         uncaptured: None,
+        unprepared: None,
         causes: [].into(),
         copy: None,
         rollout: None,

@@ -37,7 +37,7 @@ fn a_witness_enters_from_level_4_on_and_may_only_keep_its_seat() {
     assert!(rejection(ledger.invite(9, "acme", NOW_MS + 1)).contains("is a witness"));
 }
 
-fn sourced(member: &str) -> WorkloadSpec {
+pub(super) fn sourced(member: &str) -> WorkloadSpec {
     let claim = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "files"},
         "spec": {"resources": {"requests": {"storage": "1Gi"}}},
@@ -62,18 +62,18 @@ fn put(ledger: &Ledger, spec: WorkloadSpec) -> Command {
     Command::PutWorkload { key, base, spec }
 }
 
-fn upgraded() -> Ledger {
+pub(super) fn upgraded_to(level: Level) -> Ledger {
     let mut ledger = Ledger::of(4);
-    ledger.state.level = Level::SOURCES;
+    ledger.state.level = level;
     for (name, ..) in MEMBERS {
-        ledger.state.member_mut(&member(name)).unwrap().level = Level::SOURCES;
+        ledger.state.member_mut(&member(name)).unwrap().level = level;
     }
     ledger
 }
 
 #[test]
 fn the_data_of_a_source_begins_there_and_the_source_stays_until_it_is_revoked() {
-    let mut ledger = upgraded();
+    let mut ledger = upgraded_to(Level::SOURCES);
     assert!(
         ledger
             .refused(1, &put(&ledger, sourced("two")))
@@ -101,7 +101,7 @@ fn the_data_of_a_source_begins_there_and_the_source_stays_until_it_is_revoked() 
 
 #[test]
 fn a_deletion_waits_until_the_newest_data_is_in_the_source() {
-    let mut ledger = upgraded();
+    let mut ledger = upgraded_to(Level::SOURCES);
     accepted(ledger.ask(1, &put(&ledger, sourced("four"))));
     ledger.state.lineage_mut(&workload(WEB)).unwrap().source = member("one");
     assert!(
@@ -115,7 +115,7 @@ fn a_deletion_waits_until_the_newest_data_is_in_the_source() {
 
 #[test]
 fn a_workload_that_is_created_again_starts_in_its_orphaned_primary() {
-    let mut ledger = upgraded();
+    let mut ledger = upgraded_to(Level::SOURCES);
     accepted(ledger.ask(1, &put(&ledger, sourced("four"))));
     ledger.state.lineage_mut(&workload(WEB)).unwrap().source = member("one");
     let orphan = Command::RemoveWorkload {
@@ -139,7 +139,7 @@ fn a_rescue_file_admits_its_own_owner_for_a_year_until_it_is_replaced_or_used() 
         owner: owner.parse().unwrap(),
         expires_ms: NOW_MS + YEAR_MS,
     };
-    let mut ledger = upgraded();
+    let mut ledger = upgraded_to(Level::SOURCES);
     ledger.state.level = Level::TRAFFIC;
     assert!(ledger.refused(1, &invite(98, "acme")).contains("31 days"));
     ledger.state.level = Level::SOURCES;

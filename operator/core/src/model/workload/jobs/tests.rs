@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::*;
 use crate::{
-    id::PrivateKey,
+    id::{Namespace, PrivateKey},
     workload::{FenceImage, FencedBy, Mode, PlacementRules},
 };
 

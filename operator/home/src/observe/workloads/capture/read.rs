@@ -1,20 +1,20 @@
 //! Reads the objects of a source from the API server.
 
+use std::collections::BTreeSet;
+
 use hanse_core::{
-    source::{KINDS, Selection},
-    workload::{SOURCE_LABEL, Source},
+    source::{OWNED_KINDS, Selection},
+    workload::SOURCE_LABEL,
 };
 use hanse_operator_member::cluster::{CallError, allows_sources, bounded, optional};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
-    Api, Client,
-    api::{ApiResource, DynamicObject, ListParams},
+    Api,
+    api::{ApiResource, DynamicObject, ListParams, ObjectMeta},
     core::GroupVersionKind,
 };
-use serde_json::{Value, json};
 
-/// The most objects of one kind that a label selector may match.
-pub(super) const MAX_LISTED: u32 = 500;
+use super::survey::{Application, MAX_LISTED, Survey, title, typed};
 
 /// The reason why a source is not captured.
 #[derive(Debug, Clone, PartialEq)]
@@ -56,85 +56,122 @@ impl From<CallError> for Obstacle {
     }
 }
 
+/// The objects to capture, and the title of each object that stays in the source.
 pub(super) async fn read_selection(
-    client: &Client,
-    namespace: &str,
-    source: &Source,
-) -> Result<Selection, Obstacle> {
-    if !allows_sources(client, namespace).await? {
+    application: Application<'_>,
+    survey: &mut Survey,
+) -> Result<(Selection, Vec<String>), Obstacle> {
+    let namespace = application.namespace;
+    if !allows_sources(application.client, namespace).await? {
         return Err(Obstacle::new(&format!(
             "its administrator has not consented: kubectl label namespace {namespace} {SOURCE_LABEL}=allowed"
         )));
     }
-    if let Some(release) = &source.helm_release
-        && is_pending(client, namespace, release).await?
-    {
+    let record = newest_record(application).await?;
+    let status = record
+        .as_ref()
+        .and_then(|record| record.labels.as_ref()?.get("status"));
+    if status.is_some_and(|status| status.starts_with("pending-") || status == "uninstalling") {
         return Err(Kind::Upgrading.because("Helm has not finished its last operation"));
     }
+    survey.refresh(application, record.as_ref()).await?;
     let mut selection = Selection::default();
-    for (group, version, kind) in KINDS {
-        let (api, resource) = api_of(client, namespace, (group, version, kind));
-        let mut which = ListParams::default()
-            .labels(&source.label_selector())
-            .limit(MAX_LISTED);
-        if kind == "Secret" {
-            which = which.fields("type!=helm.sh/release.v1");
-        }
-        let Some(listed) = optional(api.list(&which)).await? else {
-            continue;
-        };
-        if listed
-            .metadata
-            .continue_
-            .is_some_and(|token| !token.is_empty())
-        {
-            return Err(Obstacle::new(&format!(
-                "more than {MAX_LISTED} objects of kind {kind} match: add a `source.selector`"
-            )));
-        }
-        let objects = listed.items.iter().map(|object| typed(&resource, object));
-        objects
-            .filter(|object| source.selects(object))
-            .for_each(|object| selection.add(object));
+    for resource in &survey.kinds {
+        add_selected(application, resource, &mut selection).await?;
     }
     if !selection.runs() {
         return Err(Kind::Empty.because("it has no Deployment, StatefulSet or DaemonSet"));
     }
-    for id in selection.missing() {
-        let (api, resource) = api_of(client, namespace, ("", "v1", &id.group_kind.kind));
-        // A pod may name an optional object that does not exist.
-        if let Some(object) = optional(api.get(&id.name)).await? {
-            selection.add(typed(&resource, &object));
-        }
+    let mut left_behind = survey.left_behind.clone();
+    if selection.has_custom_objects() {
+        let owners = owners_of_pods_and_claims(application).await?;
+        left_behind.extend(selection.leave_owners_behind(&owners).iter().map(title));
     }
-    Ok(selection)
+    // An account that a pod names may itself name a Secret.
+    let mut asked = BTreeSet::new();
+    while let Some(id) = selection
+        .missing()
+        .into_iter()
+        .find(|id| !asked.contains(id))
+    {
+        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", &id.group_kind.kind));
+        // A pod may name an optional object that does not exist.
+        if let Some(object) = optional(api_of(application, &resource).get(&id.name)).await? {
+            selection.add_named(typed(&resource, &object));
+        }
+        asked.insert(id);
+    }
+    survey
+        .required
+        .iter()
+        .for_each(|object| selection.require(object));
+    Ok((selection, left_behind))
 }
 
-async fn is_pending(client: &Client, namespace: &str, release: &str) -> Result<bool, CallError> {
-    let labels = format!(
-        "owner=helm,name={release},status in (pending-install,pending-upgrade,pending-rollback,uninstalling)"
-    );
-    let api = Api::<Secret>::namespaced(client.clone(), namespace);
-    let records = bounded(api.list_metadata(&ListParams::default().labels(&labels))).await?;
-    Ok(!records.items.is_empty())
+async fn add_selected(
+    application: Application<'_>,
+    resource: &ApiResource,
+    selection: &mut Selection,
+) -> Result<(), Obstacle> {
+    let (source, kind) = (application.source, &resource.kind);
+    let mut which = ListParams::default()
+        .labels(&source.label_selector())
+        .limit(MAX_LISTED);
+    if kind == "Secret" && resource.group.is_empty() {
+        which = which.fields("type!=helm.sh/release.v1");
+    }
+    let Some(listed) = optional(api_of(application, resource).list(&which)).await? else {
+        return Ok(());
+    };
+    if listed
+        .metadata
+        .continue_
+        .is_some_and(|token| !token.is_empty())
+    {
+        return Err(Obstacle::new(&format!(
+            "more than {MAX_LISTED} objects of kind {kind} match: add a `source.selector`"
+        )));
+    }
+    let objects = listed.items.iter().map(|object| typed(resource, object));
+    objects
+        .filter(|object| source.selects(object))
+        .for_each(|object| selection.add(object));
+    Ok(())
 }
 
-fn api_of(
-    client: &Client,
-    namespace: &str,
-    (group, version, kind): (&str, &str, &str),
-) -> (Api<DynamicObject>, ApiResource) {
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
-    (
-        Api::namespaced_with(client.clone(), namespace, &resource),
-        resource,
-    )
+/// The UIDs of the objects that have made pods or claims in the namespace.
+async fn owners_of_pods_and_claims(
+    application: Application<'_>,
+) -> Result<BTreeSet<String>, CallError> {
+    let mut owners = BTreeSet::new();
+    for (group, kind) in OWNED_KINDS {
+        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1", kind));
+        let listed =
+            bounded(api_of(application, &resource).list_metadata(&ListParams::default())).await?;
+        let references = listed
+            .into_iter()
+            .filter_map(|object| object.metadata.owner_references)
+            .flatten();
+        owners.extend(references.map(|owner| owner.uid));
+    }
+    Ok(owners)
 }
 
-/// The items of a list have no kind.
-pub(super) fn typed(resource: &ApiResource, object: &DynamicObject) -> Value {
-    let mut object = json!(object);
-    object["apiVersion"] = json!(resource.api_version);
-    object["kind"] = json!(resource.kind);
-    object
+/// Helm judges a release by this record alone: a killed upgrade leaves its pending record behind. Helm may store its records elsewhere
+/// than in Secrets.
+async fn newest_record(application: Application<'_>) -> Result<Option<ObjectMeta>, CallError> {
+    let Some(release) = &application.source.helm_release else {
+        return Ok(None);
+    };
+    let api = Api::<Secret>::namespaced(application.client.clone(), application.namespace);
+    let which = ListParams::default().labels(&format!("owner=helm,name={release}"));
+    let records = bounded(api.list_metadata(&which))
+        .await?
+        .into_iter()
+        .map(|record| record.metadata);
+    Ok(records.max_by_key(|record| record.labels.as_ref()?.get("version")?.parse::<u64>().ok()))
+}
+
+fn api_of(application: Application<'_>, resource: &ApiResource) -> Api<DynamicObject> {
+    Api::namespaced_with(application.client.clone(), application.namespace, resource)
 }

@@ -71,17 +71,14 @@ fn a_workload_accepts_each_setting_that_its_conditions_advise() {
         json!({"isBusy": true, "problem": "the copy lacks a file"}),
     ];
     let waiting = [json!({"commitsWait": true}), current[1].clone()];
+    let snapshots = "data.consistency: Snapshot, failover.fencing: Sidecar";
     for (mut written, copies, expected) in [
         (volumes(&two, "Live"), &current, "data.consistency: Paused"),
         (volumes(&two, "Live"), &busy, "data.consistency: Paused"),
         (volumes(&one, "Snapshot"), &busy, "data.consistency: Paused"),
-        (volumes(&one, "Paused"), &busy, "data.consistency: Snapshot"),
-        (volumes(&two, "Paused"), &busy, ""),
-        (
-            federated(volumes(&one, "Live")),
-            &busy,
-            "data.consistency: Snapshot",
-        ),
+        (volumes(&one, "Paused"), &busy, snapshots),
+        (volumes(&two, "Paused"), &busy, snapshots),
+        (federated(volumes(&one, "Live")), &busy, ""),
         (federated(volumes(&one, "Snapshot")), &busy, ""),
         (federated(volumes(&two, "Live")), &busy, ""),
         (federated(volumes(&two, "Live")), &current, ""),

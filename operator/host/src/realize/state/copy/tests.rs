@@ -8,7 +8,7 @@ fn target(driver: DataDriver, role: Role) -> Target {
         role,
         probe: &driver.declaration().probe,
         namespace: String::new(),
-        selector: String::new(),
+        selectors: Vec::new(),
         max_loss: Duration::from_secs(30),
         reached_for: REACHED_FOR,
         quorum: None,
@@ -34,7 +34,7 @@ fn poll(watched: &mut Watched, second: u64, sample: Sample) -> CopyReport {
     watched.note(Polled {
         began: watched.since + Duration::from_secs(second),
         began_ms: 100_000 + second * 1_000,
-        answer: Ok(([10, 0, 0, 1].into(), sample)),
+        answer: Ok((vec![[10, 0, 0, 1].into()], sample)),
     });
     watched.copy.clone()
 }

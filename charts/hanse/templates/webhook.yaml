@@ -1,0 +1,23 @@
+{{- if .Values.rbac.sources }}
+{{- /* The operators add their certificates as `caBundle`. A failed call blocks no pod: the hold denies only the pods that need a fence. */}}
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: {{ include "hanse.webhookName" . }}
+  labels:
+    {{- include "hanse.labels" . | nindent 4 }}
+webhooks:
+  - name: fence.hanse.dev
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    # Another webhook may add a container whose user needs a fence of its own.
+    reinvocationPolicy: IfNeeded
+    clientConfig:
+      service: {name: {{ include "hanse.fullname" . }}-fence, namespace: {{ .Release.Namespace }}, port: 443}
+    namespaceSelector:
+      matchLabels: {hanse.dev/source: allowed}
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
+{{- end }}

@@ -1,0 +1,143 @@
+//! A mover for each set of volumes.
+
+use super::*;
+use crate::{level::Level, workload::Manifest};
+
+fn claim(name: &str, mode: &str) -> Value {
+    let spec = json!({"accessModes": [mode], "resources": {"requests": {"storage": "1Gi"}}});
+    json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec})
+}
+
+fn deployment(name: &str, replicas: u32, claims: &[&str]) -> Value {
+    let volumes: Vec<_> = claims
+        .iter()
+        .map(|claim| json!({"name": claim, "persistentVolumeClaim": {"claimName": claim}}))
+        .collect();
+    let pod = json!({
+        "securityContext": {"runAsUser": 33, "fsGroup": 33}, "imagePullSecrets": [{"name": "registry"}], "containers": [{}], "volumes": volumes,
+    });
+    let spec = json!({"replicas": replicas, "template": {"metadata": {"labels": {"app": name}}, "spec": pod}});
+    json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec})
+}
+
+/// A `StatefulSet` of so many pods, and `others`.
+fn release(replicas: u32, others: &[Value]) -> WorkloadSpec {
+    let mut pods = set(&claim("data", "ReadWriteOnce")["spec"]);
+    pods["spec"]["replicas"] = json!(replicas);
+    let mut spec = spec("Volumes", pods);
+    spec.manifests.extend(
+        others
+            .iter()
+            .map(|other| Manifest::try_from(other.clone()).unwrap()),
+    );
+    spec.choose_edition(None, Level::NEWEST);
+    spec
+}
+
+fn web(mode: &str) -> [Value; 3] {
+    [
+        claim("pages", mode),
+        claim("uploads", "ReadWriteOnce"),
+        deployment("web", 2, &["pages", "uploads"]),
+    ]
+}
+
+fn movers(spec: &WorkloadSpec, role: Role) -> Vec<Value> {
+    render(spec, role).into_iter().filter(is_mover).collect()
+}
+
+/// The application's claims that each mover mounts.
+fn mounted(spec: &WorkloadSpec) -> Vec<String> {
+    let claims = |mover: &Value| {
+        claim_names(&mover["spec"]["template"])
+            .skip(1)
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    movers(spec, Role::Primary).iter().map(claims).collect()
+}
+
+#[test]
+fn a_mover_mounts_only_the_claims_that_one_node_must_have() {
+    let spec = release(2, &web("ReadWriteOnce"));
+    assert_eq!(spec.check(&"shop".parse().unwrap()), Ok(()));
+    assert_eq!(
+        mounted(&spec),
+        ["data-files-0", "data-files-1", "pages uploads"]
+    );
+    let shared = release(1, &web("ReadWriteMany"));
+    assert_eq!(mounted(&shared), ["data-files-0", "uploads", "pages"]);
+    assert_eq!(shared.unpaused_claims(), ["pages"]);
+}
+
+#[test]
+fn a_stored_workload_keeps_its_only_mover() {
+    let mut stored = release(
+        1,
+        &[
+            claim("pages", "ReadWriteOnce"),
+            deployment("web", 1, &["pages"]),
+        ],
+    );
+    assert_eq!(mounted(&stored).len(), 2);
+    stored.choose_edition(None, Level::SOURCES);
+    let mut edited = stored.clone();
+    edited.failover.standby = 2;
+    edited.choose_edition(Some(&stored), Level::NEWEST);
+    assert_eq!(mounted(&edited), ["data-files-0 pages"]);
+}
+
+#[test]
+fn a_mover_is_the_same_pod_in_each_role_and_runs_like_its_application() {
+    let spec = release(2, &web("ReadWriteOnce"));
+    let followers = movers(&spec, FOLLOWER);
+    assert_eq!(followers, movers(&spec, Role::Primary));
+    let pod = &followers[2]["spec"]["template"]["spec"];
+    assert_eq!(
+        pod["securityContext"],
+        json!({"runAsUser": 33, "fsGroup": 33, "fsGroupChangePolicy": "OnRootMismatch"})
+    );
+    assert_eq!(pod["imagePullSecrets"], json!([{"name": "registry"}]));
+    assert_eq!(
+        followers[0]["spec"]["template"]["spec"]["containers"][0]["securityContext"]["runAsUser"],
+        1000
+    );
+}
+
+#[test]
+fn a_mover_follows_a_pod_that_has_got_another_node() {
+    let mover = movers(&release(2, &[]), Role::Primary).remove(1);
+    let on = |node: &str, template: &Value| {
+        let mut pod = template.clone();
+        pod["spec"]["nodeName"] = json!(node);
+        pod
+    };
+    let user_of = |claim: &str| deployment("user", 1, &[claim])["spec"]["template"].take();
+    let own = on("north", &mover["spec"]["template"]);
+    let together = [
+        own.clone(),
+        on("north", &user_of("data-files-1")),
+        on("south", &user_of("data-files-0")),
+    ];
+    assert_eq!(with_mover_beside(&mover, &mover, &together), mover);
+    let moved = with_mover_beside(
+        &mover,
+        &mover,
+        &[own, on("south", &user_of("data-files-1"))],
+    );
+    let nodes = &moved["spec"]["template"]["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    assert_eq!(
+        nodes["nodeSelectorTerms"][0]["matchFields"][0]["values"],
+        json!(["south"])
+    );
+}
+
+#[test]
+fn a_copy_is_as_old_as_its_oldest_set_and_absent_without_any_set() {
+    let aged = |seconds: Option<u64>| Sample {
+        age: seconds.map(Duration::from_secs),
+        ..Sample::default()
+    };
+    assert_eq!(aged(Some(3)).with_set(aged(Some(9))), aged(Some(9)));
+    assert_eq!(aged(Some(3)).with_set(aged(None)), aged(None));
+}

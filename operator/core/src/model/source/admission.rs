@@ -1,0 +1,130 @@
+//! The fence and the guard that a webhook adds to each new pod of a source. A change of the pod's template would not outlast an upgrade.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{Hold, selection::claims_of_set};
+use crate::{
+    data::{DATA_LABEL, Guard},
+    id::{PublicKey, WorkloadKey},
+    model::fields::{items, text},
+    workload::{FenceImage, GroupKind, WorkloadSpec, add_fences, is_fence},
+};
+
+/// Annotation on a pod: the terms of its fence. It lacks the image, so that an upgrade of Hanse restarts no pod.
+const TERMS_ANNOTATION: &str = "hanse.dev/fence";
+
+/// The label of a pod in a dry run that tests the webhook, with the workload's id.
+const TEST_LABEL: &str = "hanse.dev/fence-test";
+
+/// The additions to the pods of one source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Admission {
+    workload: WorkloadKey,
+    image: String,
+    ask: String,
+    member: PublicKey,
+    /// The longest grace period of a fence, in seconds.
+    grace: u32,
+    guards: Vec<Guard>,
+}
+
+impl Admission {
+    /// `member` is the key that answers the fences.
+    #[must_use]
+    pub fn new(
+        key: &WorkloadKey,
+        spec: &WorkloadSpec,
+        fence: &FenceImage,
+        member: PublicKey,
+    ) -> Self {
+        Self {
+            workload: key.clone(),
+            image: fence.image.clone(),
+            ask: fence.ask.clone(),
+            member,
+            grace: spec.grace_seconds(),
+            guards: Guard::all(spec, key, &fence.image),
+        }
+    }
+
+    /// Whether the webhook changes a new pod. Until `is_required`, it changes only the pods of [`Self::test_pod`].
+    #[must_use]
+    pub fn applies_to(&self, pod: &Value, hold: &Hold, is_required: bool) -> bool {
+        let tests_hold = pod["metadata"]["name"] == Hold::name(&self.workload);
+        pod["metadata"]["labels"][TEST_LABEL] == self.workload.id()
+            || is_required && !tests_hold && hold.covers(pod)
+    }
+
+    /// Gives a pod its additions. A second call renews the fences, because another webhook may have added a container of another user.
+    pub fn add_to(&self, pod: &mut Value) {
+        let terms = self.terms(pod);
+        let guard = self.guard_for(pod);
+        if let Some(guard) = guard {
+            guard.add_to_pod(pod);
+        }
+        let own_grace = pod["spec"]["terminationGracePeriodSeconds"].as_u64();
+        let grace = own_grace
+            .and_then(|seconds| u32::try_from(seconds).ok())
+            .map_or(self.grace, |own| own.min(self.grace));
+        let fence = FenceImage {
+            image: self.image.clone(),
+            ask: self.ask.clone(),
+        };
+        let Some(spec) = pod["spec"].as_object_mut() else {
+            return;
+        };
+        if let Some(containers) = spec.get_mut("initContainers").and_then(Value::as_array_mut) {
+            containers.retain(|container| !is_fence(container));
+        }
+        let is_paused = guard.is_some_and(|guard| guard.pauses);
+        add_fences(spec, &fence, &self.member, &self.workload, grace, is_paused);
+        pod["metadata"]["annotations"][TERMS_ANNOTATION] = json!(terms);
+    }
+
+    /// Whether a pod has the additions that it would get now.
+    #[must_use]
+    pub fn is_in(&self, pod: &Value) -> bool {
+        Self::has_fence(pod) && pod["metadata"]["annotations"][TERMS_ANNOTATION] == self.terms(pod)
+    }
+
+    /// Whether a pod has any fence.
+    #[must_use]
+    pub fn has_fence(pod: &Value) -> bool {
+        items(pod, "/spec/initContainers").any(is_fence)
+    }
+
+    fn guard_for(&self, pod: &Value) -> Option<&Guard> {
+        self.guards.iter().find(|guard| guard.is_for(pod))
+    }
+
+    fn terms(&self, pod: &Value) -> String {
+        let guard = self.guard_for(pod);
+        json!({
+            "workload": self.workload, "hardStop": self.grace == 0,
+            "store": guard.map(|guard| &guard.store), "paused": guard.is_some_and(|guard| guard.pauses),
+        })
+        .to_string()
+    }
+
+    /// A pod as `object` would make it, for a dry run that the hold lets pass; `None` for an object without pods.
+    #[must_use]
+    pub fn test_pod(&self, object: &Value) -> Option<Value> {
+        let mut spec = object
+            .pointer(GroupKind::of(object).pod_pointer()?)?
+            .clone();
+        let mut volumes: Vec<_> = items(&spec, "/volumes").cloned().collect();
+        for (claim, template) in claims_of_set(object) {
+            let name = text(template, "/metadata/name");
+            if volumes.iter().all(|volume| volume["name"] != name) {
+                volumes.push(json!({"name": name, "persistentVolumeClaim": {"claimName": claim}}));
+            }
+        }
+        spec.as_object_mut()?
+            .insert("volumes".to_owned(), json!(volumes));
+        let id = self.workload.id();
+        let metadata = json!({"name": format!("hanse-fence-test-{id}"), "labels": {TEST_LABEL: id, DATA_LABEL: id}});
+        Some(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
+    }
+}

@@ -1,0 +1,228 @@
+//! Finds the kinds that a capture takes, and the objects of a source that it cannot take.
+
+use std::{io::Read as _, time::Duration};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use flate2::read::GzDecoder;
+use hanse_core::{
+    source::{KINDS, is_incidental, stays_behind_beside},
+    workload::{GroupKind, Source},
+};
+use hanse_operator_member::cluster::{CallError, bounded, optional};
+use k8s_openapi::api::core::v1::Secret;
+use kube::{
+    Api, Client,
+    api::{ApiResource, DynamicObject, ListParams, ObjectMeta},
+    core::GroupVersionKind,
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::observe::rights::{ServedKind, served_kinds};
+
+/// The most objects of one kind that a label selector may match.
+pub(super) const MAX_LISTED: u32 = 500;
+
+/// A survey asks for all kinds and, without a record of Helm, lists some dozen of them.
+const SURVEY_EVERY: Duration = Duration::from_mins(1);
+
+/// A record is a Secret of at most 1 MiB, and text shrinks to about a tenth.
+const MAX_RECORD_BYTES: u64 = 16 << 20;
+
+/// The application in its cluster.
+#[derive(Clone, Copy)]
+pub(super) struct Application<'a> {
+    pub(super) client: &'a Client,
+    pub(super) namespace: &'a str,
+    pub(super) source: &'a Source,
+    /// Whether the federation is at level 5, from which on a capture takes all kinds and all replicas.
+    pub(super) is_whole: bool,
+}
+
+/// The result of the last survey.
+#[derive(Default)]
+pub(super) struct Survey {
+    /// The kinds to list for each capture.
+    pub(super) kinds: Vec<ApiResource>,
+    /// The objects of other kinds and in other namespaces, each as `KIND 'NAME'`.
+    pub(super) left_behind: Vec<String>,
+    /// The cluster-scoped objects of the release, each with only its kind and its name.
+    pub(super) required: Vec<Value>,
+    /// Its time and its inputs.
+    made: Option<(Instant, Source, Option<String>, bool)>,
+}
+
+impl Survey {
+    /// `record` is Helm's newest record of the release. It also names the kinds that the operator may not list.
+    pub(super) async fn refresh(
+        &mut self,
+        application: Application<'_>,
+        record: Option<&ObjectMeta>,
+    ) -> Result<(), CallError> {
+        let Application {
+            client,
+            namespace,
+            source,
+            is_whole,
+        } = application;
+        let record = record.filter(|_| source.selector.is_empty());
+        let uid = record.and_then(|record| record.uid.clone());
+        let is_fresh = self.made.as_ref().is_some_and(|(at, of, by, was_whole)| {
+            at.elapsed() < SURVEY_EVERY && (of, by, *was_whole) == (source, &uid, is_whole)
+        });
+        if is_fresh {
+            return Ok(());
+        }
+        let served = served_kinds(client).await?;
+        let mut survey = Self {
+            kinds: taken_kinds(&served, is_whole),
+            ..Self::default()
+        };
+        let mut rendered = None;
+        if let Some(name) = record.and_then(|record| record.name.as_ref()) {
+            let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
+            rendered = rendered_objects(&bounded(secrets.get(name)).await?);
+        }
+        match rendered {
+            Some(objects) => survey.sort_rendered(application, &served, &objects),
+            None => survey.search(application, &served).await,
+        }
+        survey.made = Some((Instant::now(), source.clone(), uid, is_whole));
+        *self = survey;
+        Ok(())
+    }
+
+    fn takes(&self, of: &GroupKind) -> bool {
+        self.kinds.iter().any(|kind| of.is(&kind.group, &kind.kind))
+    }
+
+    fn sort_rendered(
+        &mut self,
+        application: Application<'_>,
+        served: &[ServedKind],
+        objects: &[Value],
+    ) {
+        for object in objects {
+            let of = GroupKind::of(object);
+            if !stays_behind_beside(object, application.namespace, self.takes(&of)) {
+                continue;
+            }
+            let is_cluster_scoped = served.iter().any(|kind| {
+                !kind.is_namespaced && of.is(&kind.resource.group, &kind.resource.kind)
+            });
+            if is_cluster_scoped && application.is_whole {
+                let metadata = json!({"name": object["metadata"]["name"]});
+                self.required.push(json!({"apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": metadata}));
+            } else {
+                self.left_behind.push(title(object));
+            }
+        }
+        // A record names all kinds of the release, so that a capture needs few lists.
+        let is_rendered = |kind: &ApiResource| {
+            objects
+                .iter()
+                .any(|object| GroupKind::of(object).is(&kind.group, &kind.kind))
+        };
+        self.kinds
+            .retain(|kind| is_rendered(kind) || is_of_level_4(kind));
+    }
+
+    async fn search(&mut self, application: Application<'_>, served: &[ServedKind]) {
+        let Application {
+            client,
+            namespace,
+            source,
+            ..
+        } = application;
+        let which = ListParams::default()
+            .labels(&source.label_selector())
+            .limit(MAX_LISTED);
+        for ServedKind { resource, .. } in served
+            .iter()
+            .filter(|kind| kind.is_namespaced && kind.may_list)
+        {
+            let is_taken = self
+                .kinds
+                .iter()
+                .any(|kind| (&kind.group, &kind.kind) == (&resource.group, &resource.kind));
+            // The claim of a custom object reveals a database.
+            if is_taken && resource.kind != "PersistentVolumeClaim" {
+                continue;
+            }
+            let api = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, resource);
+            let Ok(listed) = optional(api.list(&which)).await else {
+                self.left_behind
+                    .push(format!("any {}, which cannot be listed now", resource.kind));
+                continue;
+            };
+            let listed = listed
+                .iter()
+                .flatten()
+                .map(|object| typed(resource, object));
+            let left = listed.filter(|object| source.leaves_behind(object, namespace));
+            self.left_behind.extend(left.map(|object| title(&object)));
+        }
+        self.left_behind.sort();
+    }
+}
+
+fn is_of_level_4(resource: &ApiResource) -> bool {
+    KINDS
+        .iter()
+        .any(|(group, _, kind)| resource.group == *group && resource.kind == *kind)
+}
+
+/// The kinds of level 4 are always listed, so that a missing right stops the captures and drops no object.
+fn taken_kinds(served: &[ServedKind], is_whole: bool) -> Vec<ApiResource> {
+    let known = KINDS.map(|(group, version, kind)| {
+        ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind))
+    });
+    let more = served
+        .iter()
+        .filter(|kind| is_whole && kind.is_namespaced && kind.may_apply)
+        .map(|kind| &kind.resource);
+    let more = more.filter(|kind| !is_of_level_4(kind) && !is_incidental(&kind.group, &kind.kind));
+    known.into_iter().chain(more.cloned()).collect()
+}
+
+/// The items of a list have no kind.
+pub(super) fn typed(resource: &ApiResource, object: &DynamicObject) -> Value {
+    let mut object = json!(object);
+    object["apiVersion"] = json!(resource.api_version);
+    object["kind"] = json!(resource.kind);
+    object
+}
+
+/// The objects of a release without its hooks. Helm stores JSON, compressed with gzip and encoded in base64.
+fn rendered_objects(record: &Secret) -> Option<Vec<Value>> {
+    #[derive(Deserialize)]
+    struct Release {
+        manifest: String,
+    }
+    let compressed = STANDARD
+        .decode(&record.data.as_ref()?.get("release")?.0)
+        .ok()?;
+    let mut text = Vec::new();
+    GzDecoder::new(&compressed[..])
+        .take(MAX_RECORD_BYTES)
+        .read_to_end(&mut text)
+        .ok()?;
+    let release: Release = serde_json::from_slice(&text).ok()?;
+    let documents = serde_yaml::Deserializer::from_str(&release.manifest);
+    let mut objects = Vec::new();
+    for document in documents {
+        let document = Value::deserialize(document).ok()?;
+        match document["items"].as_array() {
+            Some(items) => objects.extend_from_slice(items),
+            None => objects.push(document),
+        }
+    }
+    Some(objects)
+}
+
+pub(super) fn title(object: &Value) -> String {
+    let [kind, name] = [&object["kind"], &object["metadata"]["name"]]
+        .map(|text| text.as_str().unwrap_or_default());
+    format!("{kind} '{name}'")
+}

@@ -1,0 +1,185 @@
+//! Gives a workload's objects this cluster's names for their classes, and looks for the prerequisites of a source's application before
+//! a failover needs them.
+
+use std::{sync::Arc, time::Duration};
+
+use hanse_core::{
+    source::{Classes, Prerequisite},
+    workload::GroupKind,
+};
+use hanse_operator_member::cluster::{CallError, agenda::Next};
+use kube::api::ListParams;
+use parking_lot::Mutex;
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::{build::Built, objects::id::ObjectId, state::Missing, stores::Stores};
+
+/// No watch shows these cluster-scoped objects.
+const SEARCH_EVERY: Duration = Duration::from_secs(30);
+
+/// The same while a user waits for the effect of a remedy.
+const SEARCH_AGAIN: Duration = Duration::from_secs(5);
+
+pub(super) struct Prerequisites<'a> {
+    pub(super) stores: &'a Stores<'a>,
+    /// The classes, and when they were listed. `None` inside if the operator may not list them.
+    pub(super) classes: Mutex<Option<(Instant, Option<Arc<Classes>>)>>,
+}
+
+/// The result for one round.
+#[derive(Default)]
+pub(super) struct Checked {
+    /// The missing objects with their remedies.
+    pub(super) missing: Option<String>,
+    /// Whether the round must create no object: the class of a claim cannot be changed later.
+    pub(super) must_wait: bool,
+    is_searched: bool,
+}
+
+impl Checked {
+    pub(super) fn next(&self) -> Next {
+        match self.missing {
+            Some(_) => Next::After(SEARCH_AGAIN),
+            None if self.is_searched => Next::After(SEARCH_EVERY),
+            None => Next::Done,
+        }
+    }
+}
+
+impl Prerequisites<'_> {
+    pub(super) async fn check(&self, built: &mut Built<'_>) -> Result<Checked, CallError> {
+        let (verified, key) = (&built.verified, built.verified.key());
+        let needed = verified.spec().prerequisites();
+        if needed.is_empty() || verified.spec().has_source_in(&self.stores.cluster.member) {
+            return Ok(Checked::default());
+        }
+        let mut classes = None;
+        if needed.iter().any(Prerequisite::may_have_alias) {
+            classes = self.classes().await?;
+        }
+        for spec in built
+            .objects
+            .iter_mut()
+            .filter_map(|it| it.object.get_mut("spec"))
+        {
+            classes.iter().for_each(|classes| classes.rename(spec));
+        }
+        if verified.spec().source.is_none() {
+            return Ok(Checked::default());
+        }
+        let (workloads, generation) = (self.stores.workloads, verified.placement().generation);
+        let last = workloads.with(key, |state| state.missing.clone());
+        let is_fresh = |last: &Missing| {
+            let lasts = if last.words.is_some() {
+                SEARCH_AGAIN
+            } else {
+                SEARCH_EVERY
+            };
+            last.generation == generation && last.searched.elapsed() < lasts
+        };
+        let found = match last.as_deref().filter(|last| is_fresh(last)) {
+            Some(last) => last.clone(),
+            None => self.search(built, &needed, classes.as_deref()).await,
+        };
+        workloads.update(key, |state| {
+            // A class may have got its alias.
+            if let Some(record) = state
+                .record
+                .as_mut()
+                .filter(|_| last.is_some_and(|last| last.words != found.words))
+            {
+                record.objects.clear();
+            }
+            state.missing = Some(found.clone().into());
+        });
+        let is_new = !self
+            .stores
+            .inventories
+            .has(key, |known| !known.objects.is_empty());
+        Ok(Checked {
+            must_wait: found.lacks_storage && is_new && verified.placement().prepared,
+            missing: found.words,
+            is_searched: true,
+        })
+    }
+
+    async fn search(
+        &self,
+        built: &Built<'_>,
+        needed: impl IntoIterator<Item = &Prerequisite>,
+        classes: Option<&Classes>,
+    ) -> Missing {
+        let (mut lacks_storage, mut missing) = (false, Vec::new());
+        for prerequisite in needed {
+            let GroupKind { group, kind } = &prerequisite.id.group_kind;
+            let exists = match classes.filter(|_| prerequisite.may_have_alias()) {
+                Some(classes) => Ok(classes.has(prerequisite)),
+                // A guest's namespace has another name, so no binding of the host is for the guest's accounts.
+                None if kind == "ClusterRoleBinding" && built.verified.is_guest() => Ok(false),
+                None => {
+                    let id = ObjectId::named("", (group, kind), &prerequisite.id.name);
+                    self.stores
+                        .objects
+                        .get(&id, "v1")
+                        .await
+                        .map(|found| found.is_some())
+                }
+            };
+            match exists {
+                Ok(true) => {}
+                Ok(false) => {
+                    lacks_storage |= kind == "StorageClass";
+                    missing.push(format!(
+                        "it lacks {prerequisite}: {}",
+                        prerequisite.remedy()
+                    ));
+                }
+                Err(error) => missing.push(format!("it cannot look for {prerequisite}: {error}")),
+            }
+        }
+        Missing {
+            generation: built.verified.placement().generation,
+            searched: Instant::now(),
+            lacks_storage,
+            words: (!missing.is_empty()).then(|| missing.join("; ")),
+        }
+    }
+
+    async fn classes(&self) -> Result<Option<Arc<Classes>>, CallError> {
+        let known = self.classes.lock().clone();
+        if let Some((_, classes)) = known
+            .clone()
+            .filter(|(listed, _)| listed.elapsed() < SEARCH_AGAIN)
+        {
+            return Ok(classes);
+        }
+        let classes = match self.list_classes().await {
+            Ok(classes) => Some(Arc::new(classes)),
+            Err(error) if error.is_transient() => {
+                return known.map(|(_, classes)| classes).ok_or(error);
+            }
+            Err(_) => None,
+        };
+        *self.classes.lock() = Some((Instant::now(), classes.clone()));
+        Ok(classes)
+    }
+
+    async fn list_classes(&self) -> Result<Classes, CallError> {
+        let (objects, mut classes) = (self.stores.objects, Classes::default());
+        for of in [
+            ("storage.k8s.io", "StorageClass"),
+            ("networking.k8s.io", "IngressClass"),
+        ] {
+            let kind = objects
+                .kind(&ObjectId::named("", of, "").group_kind(), "v1")
+                .await?;
+            let add = |metadata| {
+                classes.add(of.1, &json!({"metadata": metadata}));
+                std::ops::ControlFlow::<()>::Continue(())
+            };
+            objects.visit(&kind, "", ListParams::default(), add).await?;
+        }
+        Ok(classes)
+    }
+}

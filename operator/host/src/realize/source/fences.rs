@@ -1,0 +1,248 @@
+//! Gives the pods of a source their fences, and takes the fences away again. Both replace the pods, one after the other.
+//!
+//! The hold requires fences only after a dry run has shown that the webhook adds them, and that the cluster admits the result. So a webhook
+//! that the API server cannot reach, or a fence that a namespace forbids, stops no pod.
+
+use std::time::Duration;
+
+use hanse_core::{
+    command::Command,
+    id::{Generation, WorkloadKey},
+    source::Admission,
+};
+use hanse_operator_member::cluster::CallError;
+use serde_json::Value;
+
+use super::Sources;
+use crate::realize::{
+    build::verify::Verified,
+    objects::{Actor, PodAction, hold::Holder, inventory::Observed},
+};
+
+/// How soon a source is looked at again while a pod lacks its fence.
+pub(super) const CHECK_EVERY: Duration = Duration::from_secs(2);
+
+const NO_WEBHOOK: &str = "its pods get no fence: the API server has to reach port 7449 of the operators, so check the firewall of the \
+    control plane and the chart value `rbac.sources`";
+
+/// The fences that a source's pods are to have.
+pub(super) struct Fencing {
+    admission: Admission,
+    /// A pod of each object, by the object's title.
+    test_pods: Vec<(String, Value)>,
+    /// The version for which the ledger still counts on pods without a hard stop.
+    unconfirmed: Option<Generation>,
+}
+
+impl Fencing {
+    pub(super) fn of(verified: &Verified<'_>, admission: &Admission) -> Self {
+        let placement = verified.placement();
+        let test_pods = verified.written().manifests.iter().filter_map(|manifest| {
+            Some((
+                manifest.to_string(),
+                admission.test_pod(&manifest.object().into())?,
+            ))
+        });
+        let has_grace = placement
+            .orders
+            .tenure
+            .as_ref()
+            .is_some_and(|orders| orders.grace.is_some());
+        Self {
+            admission: admission.clone(),
+            test_pods: test_pods.collect(),
+            unconfirmed: (has_grace && verified.spec().stops_hard())
+                .then_some(placement.generation),
+        }
+    }
+}
+
+/// Makes the hold require fences, or no longer require them. Returns why it cannot require them yet.
+pub(super) async fn require(
+    holder: &Holder<'_>,
+    fencing: Option<&Fencing>,
+    are_movers_ready: bool,
+) -> Result<Option<String>, CallError> {
+    if let Some(fencing) = fencing
+        && !holder.requires_fences().await?
+    {
+        // A mover that runs proves that the nodes can pull the fence's image.
+        if !are_movers_ready {
+            return Ok(Some(
+                "its pods get their fences once the movers are ready".to_owned(),
+            ));
+        }
+        if let Some(obstacle) = test_webhook(holder, fencing).await? {
+            return Ok(Some(obstacle));
+        }
+    }
+    holder.require_fences(fencing.is_some()).await?;
+    Ok(None)
+}
+
+async fn test_webhook(holder: &Holder<'_>, fencing: &Fencing) -> Result<Option<String>, CallError> {
+    for (object, pod) in &fencing.test_pods {
+        match holder.try_pod(pod).await {
+            Ok(pod) if fencing.admission.is_in(&pod) => {}
+            Ok(_) => return Ok(Some(NO_WEBHOOK.to_owned())),
+            Err(error) if error.is_transient() => return Err(error),
+            Err(error) => {
+                return Ok(Some(format!(
+                    "the cluster refuses a pod of {object} with a fence: {error}"
+                )));
+            }
+        }
+    }
+    Ok(None)
+}
+
+impl Sources<'_> {
+    /// Replaces the next pod that lacks its fence. Returns what remains to be done, in words.
+    pub(super) async fn replace_unfenced(
+        &self,
+        holder: &Holder<'_>,
+        fencing: &Fencing,
+        are_movers_ready: bool,
+    ) -> Result<Option<String>, CallError> {
+        let pods = holder.pods().await?;
+        let unfenced: Vec<_> = pods
+            .iter()
+            .filter(|pod| !fencing.admission.is_in(pod))
+            .collect();
+        let Some(first) = unfenced.first() else {
+            if let Some(generation) = fencing.unconfirmed {
+                let workload = holder.key.clone();
+                self.stores
+                    .ledger
+                    .confirm(Command::ConfirmFences {
+                        workload,
+                        generation,
+                    })
+                    .await;
+            }
+            return Ok(None);
+        };
+        let obstacle = if are_movers_ready {
+            test_webhook(holder, fencing).await?
+        } else {
+            Some("a mover is not ready".to_owned())
+        };
+        let step = match obstacle {
+            Some(obstacle) => obstacle,
+            None => evict_next(holder, &pods, &unfenced).await?,
+        };
+        let (count, name) = (unfenced.len(), name_of(first));
+        Ok(Some(format!(
+            "{count} of its pods have no fence yet, such as '{name}'; {step}"
+        )))
+    }
+
+    /// Replaces the next pod with a fence, before the deletion of its workload ends the passes. With `is_overdue`, it waits for no budget
+    /// and no other pod. Returns the cause of a wait.
+    pub(in crate::realize) async fn replace_fenced(
+        &self,
+        key: &WorkloadKey,
+        observed: &Observed,
+        is_overdue: bool,
+    ) -> Result<Option<String>, CallError> {
+        let Some(holder) = self.holder(key, observed) else {
+            return Ok(None);
+        };
+        holder.require_fences(false).await?;
+        let pods = holder.pods().await?;
+        let fenced: Vec<_> = pods
+            .iter()
+            .filter(|pod| Admission::has_fence(pod))
+            .collect();
+        if is_overdue {
+            for pod in &fenced {
+                holder
+                    .objects
+                    .delete_pod(pod, Actor::of(holder.cluster))
+                    .await?;
+            }
+        }
+        if fenced.is_empty() || is_overdue {
+            return Ok(None);
+        }
+        let step = evict_next(&holder, &pods, &fenced).await?;
+        Ok(Some(format!(
+            "its pods with a fence are being replaced; {step}"
+        )))
+    }
+
+    /// Whether the fences alone keep the application from running, so that its pods may stay for the return of the lease.
+    pub(in crate::realize) async fn has_only_fenced_pods(
+        &self,
+        key: &WorkloadKey,
+        observed: &Observed,
+    ) -> Result<bool, CallError> {
+        let Some(holder) = self.holder(key, observed) else {
+            return Ok(false);
+        };
+        Ok(
+            holder.requires_fences().await?
+                && holder.pods().await?.iter().all(Admission::has_fence),
+        )
+    }
+}
+
+/// Evicts one of the `outdated` pods, unless another of the application's `pods` starts or ends. Returns the state in words.
+async fn evict_next(
+    holder: &Holder<'_>,
+    pods: &[Value],
+    outdated: &[&Value],
+) -> Result<String, CallError> {
+    let is_changing = |pod: &&Value| {
+        !pod["metadata"]["deletionTimestamp"].is_null()
+            || !is_ready(pod) && is_replaced(pod) && !outdated.contains(pod)
+    };
+    if let Some(pod) = pods.iter().find(is_changing) {
+        return Ok(format!("the restart waits for pod '{}'", name_of(pod)));
+    }
+    // An unready pod goes first, because it may use up the budget of the others. A `StatefulSet` also begins with its last pod.
+    let mut candidates: Vec<_> = outdated
+        .iter()
+        .filter(|pod| is_replaced(pod))
+        .rev()
+        .collect();
+    candidates.sort_by_key(|pod| is_ready(pod));
+    let mut state =
+        "Hanse restarts no pod of a Job and no pod without a controller: let it end, or delete it"
+            .to_owned();
+    for pod in candidates {
+        let name = name_of(pod);
+        match holder
+            .objects
+            .change_pod(pod, PodAction::Evict, Actor::of(holder.cluster))
+            .await
+        {
+            Ok(()) => return Ok(format!("pod '{name}' restarts")),
+            Err(CallError::Throttled) => {
+                state = format!(
+                    "a PodDisruptionBudget forbids the eviction of '{name}': if that lasts, delete the pod yourself"
+                );
+            }
+            Err(error) => state = format!("pod '{name}' cannot be evicted: {error}"),
+        }
+    }
+    Ok(state)
+}
+
+fn name_of(pod: &Value) -> &str {
+    pod["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+fn is_ready(pod: &Value) -> bool {
+    let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+    conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+}
+
+/// Whether a controller replaces the pod, and loses no work by that.
+fn is_replaced(pod: &Value) -> bool {
+    let mut owners = pod["metadata"]["ownerReferences"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    owners.any(|owner| owner["controller"] == true && owner["kind"] != "Job")
+}

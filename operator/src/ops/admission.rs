@@ -1,0 +1,240 @@
+//! The admission webhook that gives the pods of a source their fences. Each operator of a member serves it.
+//!
+//! An operator makes a certificate at its start, and adds that certificate to the `caBundle` of the chart's
+//! `MutatingWebhookConfiguration`. So no private key is stored or shared.
+
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "only the executable starts the webhook, so it never runs in the simulator"
+)]
+
+use std::{convert::Infallible, net::Ipv6Addr, sync::Arc, time::Duration};
+
+use anyhow::{Context as _, Result};
+use axum::body::{Body, to_bytes};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use hanse_core::id::OwnerName;
+use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use k8s_openapi::{ByteString, api::admissionregistration::v1::MutatingWebhookConfiguration};
+use kube::{Api, Client, api::Patch};
+use rustls::{ServerConfig, pki_types::PrivatePkcs8KeyDer};
+use serde_json::{Value, json};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
+use tokio_rustls::TlsAcceptor;
+use tracing::warn;
+
+use crate::{
+    cluster::{Failures, bounded, merging},
+    realize::with_fence,
+};
+
+const PORT: u16 = 7449;
+
+/// The API server waits 5 s for an answer.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The pods that are admitted at once. Further connections wait.
+const MAX_CONNECTIONS: usize = 64;
+
+/// The API server's limit for a request, with room for the review around the pod.
+const MAX_REVIEW_BYTES: usize = 4 << 20;
+
+/// An upgrade or a restore may replace the configuration.
+const PUBLISH_EVERY: Duration = Duration::from_secs(5);
+
+/// The certificates of a member's two operators, and of their predecessors in a rolling update.
+const MAX_CERTIFICATES: usize = 4;
+
+const PEM_END: &str = "-----END CERTIFICATE-----\n";
+
+/// The webhook of one operator.
+#[non_exhaustive]
+pub struct AdmissionWebhook {
+    client: Client,
+    owner: OwnerName,
+    namespace: String,
+    /// The name of the `MutatingWebhookConfiguration`.
+    configuration: String,
+}
+
+impl AdmissionWebhook {
+    /// The webhook of an operator of `owner` in `namespace`.
+    #[must_use]
+    pub fn new(client: Client, owner: OwnerName, namespace: String, configuration: String) -> Self {
+        Self {
+            client,
+            owner,
+            namespace,
+            configuration,
+        }
+    }
+
+    /// Serves until it is dropped. A failure is logged, and the status of each source says that its pods get no fence.
+    pub async fn serve(self) {
+        let (webhook, mut failures) = (Arc::new(self), Failures::default());
+        loop {
+            if let Some(error) = failures.first(&webhook.try_to_serve().await) {
+                warn!(
+                    error = format!("{error:#}"),
+                    "cannot serve the admission webhook, retrying"
+                );
+            }
+            sleep(PUBLISH_EVERY).await;
+        }
+    }
+
+    async fn try_to_serve(self: &Arc<Self>) -> Result<Infallible> {
+        let configuration = bounded(self.configurations().get(&self.configuration)).await?;
+        let service = configuration
+            .webhooks
+            .iter()
+            .flatten()
+            .find_map(|it| it.client_config.service.as_ref());
+        let service = service.context("the MutatingWebhookConfiguration names no Service")?;
+        let own = rcgen::generate_simple_self_signed([format!(
+            "{}.{}.svc",
+            service.name, service.namespace
+        )])?;
+        let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
+        let tls = ServerConfig::builder()
+            .with_no_client_auth()
+            .with_single_cert(vec![own.cert.der().clone()], key.into())?;
+        let address = hanse_mover::listen::available((Ipv6Addr::UNSPECIFIED, PORT).into());
+        let listener = TcpListener::bind(address)
+            .await
+            .with_context(|| format!("failed to listen on {address}"))?;
+        let certificate = own.cert.pem();
+        tokio::select! {
+            failed = self.accept(listener, Arc::new(tls).into()) => failed,
+            never = self.keep_published(&certificate) => match never {},
+        }
+    }
+
+    fn configurations(&self) -> Api<MutatingWebhookConfiguration> {
+        Api::all(self.client.clone())
+    }
+
+    async fn keep_published(&self, certificate: &str) -> Infallible {
+        let mut failures = Failures::default();
+        loop {
+            if let Some(error) = failures.first(&self.publish(certificate).await) {
+                warn!(
+                    error = format!("{error:#}"),
+                    "cannot publish the webhook's certificate, retrying"
+                );
+            }
+            sleep(PUBLISH_EVERY).await;
+        }
+    }
+
+    async fn publish(&self, certificate: &str) -> Result<()> {
+        let found = bounded(self.configurations().get(&self.configuration)).await?;
+        let webhook = found
+            .webhooks
+            .iter()
+            .flatten()
+            .next()
+            .context("it has no webhook")?;
+        let bundle = webhook.client_config.ca_bundle.clone().unwrap_or_default();
+        let Some(bundle) = with_certificate(&String::from_utf8_lossy(&bundle.0), certificate)
+        else {
+            return Ok(());
+        };
+        // The version keeps the other operator's change.
+        let patch = json!({
+            "metadata": {"resourceVersion": found.metadata.resource_version},
+            "webhooks": [{"name": webhook.name, "clientConfig": {"caBundle": ByteString(bundle.into_bytes())}}],
+        });
+        bounded(self.configurations().patch(
+            &self.configuration,
+            &merging(),
+            &Patch::Strategic(patch),
+        ))
+        .await?;
+        Ok(())
+    }
+
+    async fn accept(
+        self: &Arc<Self>,
+        listener: TcpListener,
+        tls: TlsAcceptor,
+    ) -> Result<Infallible> {
+        let seats = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        loop {
+            let seat = seats.clone().acquire_owned().await?;
+            let (stream, _) = listener.accept().await?;
+            let (webhook, tls) = (self.clone(), tls.clone());
+            tokio::spawn(async move {
+                // The API server logs a call that fails.
+                _ = timeout(CONNECTION_TIMEOUT, webhook.converse(stream, tls)).await;
+                drop(seat);
+            });
+        }
+    }
+
+    async fn converse(&self, stream: TcpStream, tls: TlsAcceptor) -> Result<()> {
+        let stream = TokioIo::new(tls.accept(stream).await?);
+        let service = service_fn(|request| self.answer(request));
+        Ok(http1::Builder::new()
+            .keep_alive(false)
+            .serve_connection(stream, service)
+            .await?)
+    }
+
+    /// It admits every pod. The hold's policy denies a pod of a source that has got no fence.
+    async fn answer(&self, request: Request<Incoming>) -> Result<Response<Body>> {
+        let body = to_bytes(Body::new(request.into_body()), MAX_REVIEW_BYTES).await?;
+        let review: Value = serde_json::from_slice(&body)?;
+        let request = &review["request"];
+        let namespace = request["namespace"]
+            .as_str()
+            .context("the review has no namespace")?;
+        let own = (&self.owner, self.namespace.as_str());
+        let mut response = json!({"uid": request["uid"], "allowed": true});
+        if let Some(pod) =
+            with_fence(&self.client, own, namespace, request["object"].clone()).await?
+        {
+            let patch = ["/metadata", "/spec"]
+                .map(|path| json!({"op": "replace", "path": path, "value": pod.pointer(path)}));
+            response["patchType"] = json!("JSONPatch");
+            response["patch"] = json!(STANDARD.encode(json!(patch).to_string()));
+        }
+        let review = json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response});
+        Ok(Response::builder()
+            .header("content-type", "application/json")
+            .body(review.to_string().into())?)
+    }
+}
+
+/// `bundle` with `certificate` first, and without its oldest certificates; `None` if it has that certificate.
+fn with_certificate(bundle: &str, certificate: &str) -> Option<String> {
+    let others = bundle.split_inclusive(PEM_END).take(MAX_CERTIFICATES - 1);
+    (!bundle.contains(certificate)).then(|| [certificate].into_iter().chain(others).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bundle_has_the_newest_certificates_once() {
+        let pems = |names: &str| {
+            names
+                .chars()
+                .flat_map(|name| [name.to_string(), PEM_END.to_owned()])
+                .collect::<String>()
+        };
+        assert_eq!(with_certificate("", &pems("a")), Some(pems("a")));
+        assert_eq!(with_certificate(&pems("ba"), &pems("a")), None);
+        assert_eq!(
+            with_certificate(&pems("dcba"), &pems("e")),
+            Some(pems("edcb"))
+        );
+    }
+}
