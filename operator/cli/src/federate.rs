@@ -1,40 +1,40 @@
 //! `kubectl hanse federate`: prints the workload that takes over a running application.
 
-use std::collections::BTreeMap;
+mod advice;
+mod find;
 
 use clap::Args;
-use hanse_core::{
-    source::{KINDS, Selection},
-    workload::Source,
-};
+use hanse_core::workload::{Source, WorkloadSpec};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject, ListParams},
     core::GroupVersionKind,
-    discovery::{ApiGroup, Discovery, Scope, verbs},
 };
 use serde_json::{Value, json};
 
+use self::{advice::Setting, find::title};
 use crate::{
     failure::{Asked, Failure},
     federation,
     output::Streams,
     parsers::{dns_label, patience},
-    prose::clean,
 };
+
+/// Compute Engine allows six snapshots of a disk in an hour, and the user's own backups need some of them.
+const SNAPSHOT_INTERVAL: &str = "15m";
 
 /// Generate a `FederatedWorkload` for an application that already runs in this cluster.
 ///
-/// Applying the result restarts no pod. Helm or your `GitOps` tool goes on deploying the application here, and the other members follow.
-/// An application with volumes becomes a `Single` whose data is copied. Standard error lists each object that is taken or left out. Without
-/// --helm-release and --selector, the application is the whole namespace.
+/// Helm or your `GitOps` tool goes on deploying the application here, and the other members follow. An application with volumes becomes a
+/// `Single` whose data is copied. Standard error lists each object that is taken or left out, each obstacle with its remedy, and the
+/// outage and the loss to expect. Without --helm-release and --selector, the application is the whole namespace.
 #[derive(Debug, Args)]
 pub(crate) struct Federate {
     /// The name of the workload.
     #[arg(value_parser = dns_label)]
     name: String,
-    /// Take the objects of this Helm release.
+    /// Take the objects of this Helm release, or of the Argo CD application or the Flux object of this name.
     #[arg(long, value_name = "RELEASE")]
     helm_release: Option<String>,
     /// Take the objects with these labels.
@@ -47,6 +47,13 @@ pub(crate) struct Federate {
     /// failover by hand. The default is 10s for a `Single`, and otherwise 0s.
     #[arg(long, value_name = "DURATION", value_parser = patience)]
     failover_after: Option<String>,
+    /// Restart the pods of an application with volumes once, within their disruption budgets, to give them fences. All volumes are then
+    /// copied at one moment, and a failover takes seconds. Without this flag, no pod restarts.
+    #[arg(long)]
+    restart: bool,
+    /// The other owners whose clusters may host the application, and read its Secrets and its data. By default only your own clusters may.
+    #[arg(long, value_name = "OWNER", value_delimiter = ',', value_parser = dns_label)]
+    owners: Vec<String>,
 }
 
 fn label(text: &str) -> Result<(String, String), &'static str> {
@@ -67,16 +74,18 @@ pub(crate) async fn run(
     federate: &Federate,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let member = federation::federation(&client)
+    let status = federation::federation(&client)
         .await?
         .status
-        .and_then(|status| status.member);
-    let selector: BTreeMap<_, _> = federate.selector.iter().cloned().collect();
-    let source =
-        json!({"member": member, "helmRelease": federate.helm_release, "selector": selector});
+        .unwrap_or_default();
+    let selector: serde_json::Map<_, _> = federate
+        .selector
+        .iter()
+        .map(|(key, value)| (key.clone(), json!(value)))
+        .collect();
+    let source = json!({"member": status.member, "helmRelease": federate.helm_release, "selector": selector});
     let source: Source = serde_json::from_value(source).map_err(|_| Failure::NoFederation)?;
-    let selection = select(&client, namespace, &source, streams).await?;
-    if !selection.runs() {
+    let Some(found) = find::application(&client, namespace, source).await? else {
         let reason = format!(
             "the selection has no Deployment, StatefulSet or DaemonSet in namespace '{namespace}'"
         );
@@ -84,43 +93,91 @@ pub(crate) async fn run(
             reason,
             "Check --namespace, --helm-release and --selector.",
         ));
-    }
-    let capture = selection
-        .capture(false)
-        .map_err(|reason| refused(reason, "Select the other objects, or run one replica."))?;
-    for object in capture.manifests.iter().chain(&capture.secrets) {
+    };
+    let objects = [&found.capture.manifests[..], &found.capture.secrets].concat();
+    for object in &objects {
         streams.explain(&format!("takes {}\n", title(object)))?;
     }
-    let mut spec = json!({"source": source});
+    let mut refusals = Vec::new();
+    let mut spec = spec_of(&client, federate, &found.source, &objects).await;
     if let Some(host) = &federate.host {
-        let target = entrance(&capture.manifests)
-            .map_err(|reason| refused(reason, "Leave --host out, and write `spec.traffic`."))?;
-        spec["traffic"] = json!([{"host": host, "to": target}]);
-    }
-    let claims = claims(&capture.manifests);
-    let here = json!([{"members": {"matchLabels": {"hanse.dev/member": source.member}}}]);
-    spec["placement"] = json!({"mode": if claims.is_empty() { "Divided" } else { "Single" }, "owners": [], "prefer": here});
-    if !claims.is_empty() {
-        let consistency = match claims[..] {
-            [claim] if has_snapshots(&client, claim).await => "Snapshot",
-            _ => "Live",
-        };
-        spec["data"] = data_rules(consistency);
-        streams.explain("It has volumes, so this cluster needs the chart value `rbac.sources: true`, and each host needs a gateway.\n")?;
-        if consistency == "Live" {
-            streams.explain("Its volumes are copied while it writes, so the copy of a database may not open: see docs/data.md.\n")?;
-        }
-        if federate.host.is_none() {
-            streams.explain(
-                "Without --host, clients do not follow a failover, and the application returns here once this cluster has its data again. \
-                 With --failover-after Never, it moves only when you say so.\n",
-            )?;
+        match entrance(&objects) {
+            Ok(target) => spec["traffic"] = json!([{"host": host, "to": target}]),
+            Err(reason) => refusals.push(format!(
+                "{reason}: leave --host out, and write `spec.traffic`"
+            )),
         }
     }
-    set_patience(&mut spec, federate.failover_after.as_deref());
-    streams.explain(&format!("The namespace needs this label: kubectl label namespace {namespace} hanse.dev/source=allowed\n"))?;
+    let draft =
+        draft_of(&spec, &objects).map_err(|reason| refused(reason, "Select the other objects."))?;
+    if let Ok(namespace) = namespace.parse() {
+        refusals.extend(
+            draft
+                .check_draft(&namespace)
+                .err()
+                .map(|error| error.to_string()),
+        );
+    }
+    let setting = Setting::read(&client, namespace, &status).await?;
+    streams.explain(&advice::text(&draft, &spec, &found, &setting))?;
+    if !refusals.is_empty() {
+        return Err(refused(
+            refusals.join("; "),
+            "Change that, and run the command again.",
+        ));
+    }
     let metadata = json!({"name": federate.name, "namespace": namespace});
     streams.answer_object(&json!({"apiVersion": "hanse.dev/v1alpha1", "kind": "FederatedWorkload", "metadata": metadata, "spec": spec}))
+}
+
+/// The workload's `spec`. A standby finds a missing prerequisite before a failover does, so an application without volumes has one too.
+async fn spec_of(
+    client: &Client,
+    federate: &Federate,
+    source: &Source,
+    objects: &[Value],
+) -> Value {
+    let claims = claims(objects);
+    let here = json!([{"members": {"matchLabels": {"hanse.dev/member": source.member}}}]);
+    let mut spec = json!({
+        "source": source, "failover": {"standby": 1},
+        "placement": {"mode": if claims.is_empty() { "Divided" } else { "Single" }, "owners": federate.owners, "prefer": here},
+    });
+    let has_several_pods = objects.iter().any(|it| {
+        it["spec"]["volumeClaimTemplates"].is_array() && it["spec"]["replicas"].as_u64() > Some(1)
+    });
+    match claims[..] {
+        [] => {}
+        _ if federate.restart => {
+            spec["data"] = data_rules("Paused");
+            spec["failover"]["fencing"] = json!("Sidecar");
+            spec["failover"]["hardStop"] = json!(true);
+        }
+        [claim] if !has_several_pods && has_snapshots(client, claim).await => {
+            spec["data"] = data_rules("Snapshot");
+            spec["data"]["interval"] = json!(SNAPSHOT_INTERVAL);
+        }
+        _ => spec["data"] = data_rules("Live"),
+    }
+    set_patience(&mut spec, federate.failover_after.as_deref());
+    spec
+}
+
+/// The specification as the ledger will have it, as far as the advice needs it.
+fn draft_of(spec: &Value, objects: &[Value]) -> Result<WorkloadSpec, String> {
+    let placement =
+        json!({"mode": spec["placement"]["mode"], "owners": spec["placement"]["owners"]});
+    let draft = json!({"manifests": objects, "placement": placement, "source": spec["source"], "data": spec["data"]});
+    let mut draft: WorkloadSpec =
+        serde_json::from_value(draft).map_err(|error| error.to_string())?;
+    let failover = &spec["failover"];
+    draft.failover.standby = 1;
+    draft.failover.hard_stop = failover["hardStop"] == true;
+    if let Some(data) = &draft.data {
+        data.complete(&mut draft.failover);
+    }
+    draft.choose_edition(None, hanse_core::level::Level::NEWEST);
+    Ok(draft)
 }
 
 /// The `spec.data` of a generated workload. Its older copies help if the newest copy does not open, and give way in a full store.
@@ -134,75 +191,6 @@ pub(crate) fn set_patience(spec: &mut Value, asked: Option<&str>) {
     if let Some(after) = asked.or(usual).filter(|after| *after != "0s") {
         spec["failover"]["after"] = json!(after);
     }
-}
-
-fn title(object: &Value) -> String {
-    let [kind, name] = [&object["kind"], &object["metadata"]["name"]]
-        .map(|text| text.as_str().unwrap_or_default());
-    clean(&format!("{kind} '{name}'"))
-}
-
-/// Looks at all kinds, so that it can name the objects that will be missing in the other members.
-async fn select(
-    client: &Client,
-    namespace: &str,
-    source: &Source,
-    streams: &mut Streams<'_>,
-) -> Result<Selection, Failure> {
-    let discovery = Discovery::new(client.clone()).run_aggregated();
-    let discovery = federation::answer(Asked::of("list", "apis"), discovery).await?;
-    let which = ListParams::default().labels(&source.label_selector());
-    let mut selection = Selection::default();
-    for (resource, capabilities) in discovery
-        .groups()
-        .flat_map(ApiGroup::resources_by_stability)
-    {
-        if capabilities.scope != Scope::Namespaced
-            || !capabilities.supports_operation(verbs::LIST)
-            || resource.group == "hanse.dev"
-        {
-            continue;
-        }
-        let is_taken = KINDS
-            .iter()
-            .any(|(group, _, kind)| resource.group == *group && resource.kind == *kind);
-        let api = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &resource);
-        let asked = Asked::of("list", "the application's objects").within(namespace);
-        let listed = match federation::answer(asked, api.list(&which)).await {
-            Err(failure) if is_taken => return Err(failure),
-            listed => listed.map(|list| list.items).unwrap_or_default(),
-        };
-        for object in listed
-            .iter()
-            .map(|object| typed(&resource, object))
-            .filter(|object| source.selects(object))
-        {
-            if is_taken {
-                selection.add(object);
-            } else {
-                streams.explain(&format!(
-                    "leaves out {}, which stays in this cluster alone\n",
-                    title(&object)
-                ))?;
-            }
-        }
-    }
-    for id in selection.missing() {
-        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", &id.group_kind.kind));
-        let api = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &resource);
-        let asked = Asked::of("get", "the application's objects").within(namespace);
-        if let Some(object) = federation::answer(asked, api.get_opt(&id.name)).await? {
-            selection.add(typed(&resource, &object));
-        }
-    }
-    Ok(selection)
-}
-
-fn typed(resource: &ApiResource, object: &DynamicObject) -> Value {
-    let mut object = json!(object);
-    object["apiVersion"] = json!(resource.api_version);
-    object["kind"] = json!(resource.kind);
-    object
 }
 
 /// The claims and the claim templates.
@@ -236,7 +224,7 @@ pub(crate) fn entrance(manifests: &[Value]) -> Result<Value, String> {
     }
 }
 
-/// Whether the driver of the claim's storage class has a default class for snapshots.
+/// Whether the driver of the claim's storage class has a default class for snapshots, and neither class keeps what Hanse deletes.
 async fn has_snapshots(client: &Client, claim: &Value) -> bool {
     let all = ListParams::default();
     let kind = GroupVersionKind::gvk("snapshot.storage.k8s.io", "v1", "VolumeSnapshotClass");
@@ -260,6 +248,8 @@ async fn has_snapshots(client: &Client, claim: &Value) -> bool {
     used.is_some_and(|used| {
         snapshot_classes.any(|class| {
             class["driver"] == used["provisioner"]
+                && class["deletionPolicy"] != "Retain"
+                && used["reclaimPolicy"] != "Retain"
                 && is_default(&class, "snapshot.storage.kubernetes.io/is-default-class")
         })
     })

@@ -1,0 +1,348 @@
+//! All obstacles to the protection of an application, each with its remedy, and the outage and the loss to expect.
+
+use hanse_core::workload::{Consistency, PodSecurity, SOURCE_LABEL, WorkloadSpec};
+use hanse_crds::{FederationStatus, Lease, Member};
+use k8s_openapi::api::{admissionregistration::v1::ValidatingAdmissionPolicy, core::v1::Namespace};
+use kube::{Api, Client, ResourceExt as _, api::ListParams};
+use serde_json::{Value, json};
+
+use super::find::Found;
+use crate::{
+    failure::{Asked, Failure},
+    federation,
+    prose::clean,
+};
+
+/// The API groups whose kinds the chart allows by default, or with `rbac.sources`.
+const USUAL_GROUPS: [&str; 10] = [
+    "",
+    "apps",
+    "autoscaling",
+    "batch",
+    "gateway.networking.k8s.io",
+    "monitoring.coreos.com",
+    "networking.k8s.io",
+    "policy",
+    "rbac.authorization.k8s.io",
+    "route.openshift.io",
+];
+
+/// The seconds from a power loss until the containers start elsewhere, without the patience, with the default lease of 5 s.
+const WITH_HARD_STOP: u64 = 15;
+const WITHOUT_DATA: u64 = 5;
+/// Without a hard stop, the successor also waits for the grace period of the old pods.
+const BESIDE_THE_GRACE_PERIOD: u64 = 25;
+
+/// The facts about this cluster and its federation. A fact that the user may not read is `None`.
+pub(super) struct Setting {
+    namespace: String,
+    is_labelled: Option<bool>,
+    has_policy: Option<bool>,
+    voters: usize,
+    clusters: Vec<Cluster>,
+}
+
+/// A member that is not revoked, and no witness.
+struct Cluster {
+    name: String,
+    owner: String,
+    has_gateway: bool,
+}
+
+impl Setting {
+    pub(super) async fn read(
+        client: &Client,
+        namespace: &str,
+        status: &FederationStatus,
+    ) -> Result<Self, Failure> {
+        let all = ListParams::default();
+        let (namespaces, policies) = (
+            Api::<Namespace>::all(client.clone()),
+            Api::<ValidatingAdmissionPolicy>::all(client.clone()),
+        );
+        let found =
+            federation::answer(Asked::of("get", "namespaces"), namespaces.get(namespace)).await;
+        let policies = federation::answer(
+            Asked::of("list", "validatingadmissionpolicies"),
+            policies.list_metadata(&all),
+        )
+        .await;
+        let members = federation::answer(
+            Asked::of("list", "members"),
+            Api::<Member>::all(client.clone()).list(&all),
+        )
+        .await?;
+        let clusters = members.iter().filter_map(|member| {
+            let status = member
+                .status
+                .as_ref()
+                .filter(|it| !it.witness && it.lease != Some(Lease::Revoked))?;
+            Some(Cluster {
+                name: clean(&member.name_any()),
+                owner: clean(status.owner.as_ref()?),
+                has_gateway: status.gateway.is_some(),
+            })
+        });
+        Ok(Self {
+            namespace: namespace.to_owned(),
+            is_labelled: found.ok().map(|found| {
+                found
+                    .labels()
+                    .get(SOURCE_LABEL)
+                    .is_some_and(|value| value == "allowed")
+            }),
+            has_policy: policies.ok().map(|listed| {
+                listed
+                    .iter()
+                    .any(|policy| policy.name_any().ends_with("-hold"))
+            }),
+            voters: status.voters.len(),
+            clusters: clusters.collect(),
+        })
+    }
+}
+
+/// The whole advice. `written` is the workload's `spec`.
+pub(super) fn text(
+    draft: &WorkloadSpec,
+    written: &Value,
+    found: &Found,
+    setting: &Setting,
+) -> String {
+    let here = setting
+        .clusters
+        .iter()
+        .find(|cluster| cluster.name == found.source.member.as_str());
+    let own = here.map_or("", |cluster| &cluster.owner);
+    let partners: Vec<_> = written["placement"]["owners"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+        .collect();
+    let sections = [
+        (
+            "Not protected, so the workload will be AT RISK:",
+            found
+                .left_behind
+                .iter()
+                .map(|object| left_behind(object))
+                .collect(),
+        ),
+        (
+            "Obstacles:",
+            obstacles(draft, found, setting, own, &partners),
+        ),
+        ("Each other host needs:", needs(draft, found)),
+        (
+            "Each other owner needs this grant in the chart's values:",
+            grant(draft, own, &setting.namespace, &partners),
+        ),
+        ("Expect:", expectations(draft, written)),
+    ];
+    let mut text = String::new();
+    for (heading, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
+        text.extend(["\n", heading, "\n"]);
+        text.extend(lines.iter().flat_map(|line| ["  ", line, "\n"]));
+    }
+    text
+}
+
+fn left_behind(object: &str) -> String {
+    format!(
+        "{object} has pods or claims that Hanse can neither stop nor copy. Put it into a workload of its own: see docs/data.md."
+    )
+}
+
+fn obstacles(
+    draft: &WorkloadSpec,
+    found: &Found,
+    setting: &Setting,
+    own: &str,
+    partners: &[&str],
+) -> Vec<String> {
+    let mut lines = Vec::new();
+    if setting.is_labelled != Some(true) {
+        let namespace = &setting.namespace;
+        lines.push(format!("The namespace needs this label: kubectl label namespace {namespace} {SOURCE_LABEL}=allowed"));
+    }
+    if setting.has_policy != Some(true) && (draft.data.is_some() || has_roles(found)) {
+        lines.push("This cluster needs the chart value `rbac.sources: true`.".to_owned());
+    }
+    let hosts: Vec<_> = setting
+        .clusters
+        .iter()
+        .filter(|it| it.owner == own || partners.contains(&it.owner.as_str()))
+        .collect();
+    for partner in partners
+        .iter()
+        .filter(|partner| hosts.iter().all(|host| host.owner != **partner))
+    {
+        lines.push(format!(
+            "Owner '{partner}' has no cluster in this federation."
+        ));
+    }
+    if hosts.len() < 2 {
+        let mut others: Vec<_> = setting
+            .clusters
+            .iter()
+            .map(|it| it.owner.as_str())
+            .filter(|owner| *owner != own)
+            .collect();
+        others.sort_unstable();
+        others.dedup();
+        lines.push(match others[..] {
+            [] => "No other member could follow: add a cluster with `kubectl hanse invite`."
+                .to_owned(),
+            _ => format!(
+                "No other member could follow: name the owners that you trust, as in --owners {}.",
+                others.join(",")
+            ),
+        });
+    }
+    if draft.data.is_some() {
+        for host in hosts.iter().filter(|host| !host.has_gateway) {
+            lines.push(format!("{} needs the chart value `gateway.enabled: true`, and an address for that gateway.", host.name));
+        }
+        if setting.voters < 3 {
+            lines.push("With fewer than three voters, the loss of the wrong cluster moves nothing: add a witness (docs/witness.md).".to_owned());
+        }
+    }
+    for budget in found.tight_budgets.iter().filter(|_| draft.has_fences()) {
+        lines.push(format!("{budget} allows no eviction now. If that lasts, delete its pods yourself once the status asks for it."));
+    }
+    lines
+}
+
+fn has_roles(found: &Found) -> bool {
+    found
+        .kinds
+        .iter()
+        .any(|kind| kind.group == "rbac.authorization.k8s.io")
+}
+
+fn needs(draft: &WorkloadSpec, found: &Found) -> Vec<String> {
+    let mut lines = Vec::new();
+    if has_roles(found) {
+        lines.push("the chart value `rbac.sources: true`, for the application's Roles".to_owned());
+    }
+    let unusual = found
+        .kinds
+        .iter()
+        .filter(|kind| !USUAL_GROUPS.contains(&kind.group.as_str()));
+    let rules: Vec<_> = unusual
+        .map(|kind| json!({"apiGroups": [kind.group], "resources": [kind.plural]}))
+        .collect();
+    if !rules.is_empty() {
+        lines.push(format!(
+            "the CRDs of these kinds and, like this cluster, the chart value `rbac.extraKinds: {}`",
+            json!(rules)
+        ));
+    }
+    for prerequisite in draft.prerequisites() {
+        let alias = if prerequisite.may_have_alias() {
+            format!(", or {}", prerequisite.remedy())
+        } else {
+            String::new()
+        };
+        lines.push(clean(&format!("{prerequisite}{alias}")));
+    }
+    lines
+}
+
+fn grant(draft: &WorkloadSpec, own: &str, namespace: &str, partners: &[&str]) -> Vec<String> {
+    if partners.is_empty() {
+        return Vec::new();
+    }
+    let level = match draft
+        .broken_pod_security()
+        .iter()
+        .map(|(level, _)| *level)
+        .max()
+    {
+        None => PodSecurity::Restricted,
+        Some(PodSecurity::Restricted) => PodSecurity::Baseline,
+        Some(PodSecurity::Baseline | PodSecurity::Privileged) => PodSecurity::Privileged,
+    };
+    let mut lines = vec![
+        "hostingPolicy:".to_owned(),
+        "  grants:".to_owned(),
+        format!("    - owner: {}", json!(own)),
+        format!("      namespaces: [{}]", json!(namespace)),
+        format!("      podSecurity: {level:?}"),
+        "      gateway: true".to_owned(),
+        "      kinds:".to_owned(),
+    ];
+    for of in draft.kinds() {
+        let group = if of.group.is_empty() {
+            String::new()
+        } else {
+            format!("group: {}, ", of.group)
+        };
+        lines.push(format!("        - {{{group}kind: {}}}", of.kind));
+    }
+    lines
+}
+
+fn expectations(draft: &WorkloadSpec, written: &Value) -> Vec<String> {
+    let wait = match &draft.data {
+        None => WITHOUT_DATA,
+        Some(_) if draft.stops_hard() => WITH_HARD_STOP,
+        Some(_) => BESIDE_THE_GRACE_PERIOD + u64::from(draft.grace_seconds()),
+    };
+    let patience = written["failover"]["after"].as_str().unwrap_or("0s");
+    let mut lines = vec![match humantime::parse_duration(patience) {
+        Ok(patience) => format!(
+            "After a loss of this cluster, the containers start elsewhere in about {} s.",
+            patience.as_secs() + wait
+        ),
+        Err(_) => {
+            "After a loss of this cluster, the application waits for `kubectl hanse promote`."
+                .to_owned()
+        }
+    }];
+    let delay = draft
+        .manifests
+        .iter()
+        .map(|manifest| longest_probe_delay(&manifest.object().into()))
+        .max();
+    lines.extend(
+        delay
+            .filter(|delay| *delay > 0)
+            .map(|delay| format!("A probe then delays the first request by {delay} s.")),
+    );
+    let Some(data) = &draft.data else {
+        return lines;
+    };
+    lines.push(format!(
+        "A failover loses the writes of the last {} s, plus the time of one copy.",
+        data.interval().as_secs()
+    ));
+    if data.consistency == Consistency::Live {
+        lines.push("Its volumes are copied while it writes, so the copy of a database may not open. Add --restart for copies of one moment.".to_owned());
+    }
+    if draft.has_fences() {
+        lines.push("Each pod restarts once, and then shares its process namespace with a fence, which stops it in a cluster that is cut off.".to_owned());
+        for claim in draft.unpaused_claims() {
+            lines.push(clean(&format!("Pods on several nodes share claim '{claim}', so its files are copied without a pause.")));
+        }
+    }
+    if written["traffic"].is_null() {
+        lines.push("Without --host, clients do not follow a failover, and the application returns here once this cluster has its data again.".to_owned());
+    }
+    lines
+}
+
+/// The longest `initialDelaySeconds` of a startup or readiness probe.
+fn longest_probe_delay(object: &Value) -> u64 {
+    let containers = object["spec"]["template"]["spec"]["containers"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let probes =
+        containers.flat_map(|container| [&container["startupProbe"], &container["readinessProbe"]]);
+    probes
+        .filter_map(|probe| probe["initialDelaySeconds"].as_u64())
+        .max()
+        .unwrap_or(0)
+}

@@ -1,0 +1,203 @@
+//! Finds the objects of an application, whichever tool has deployed it.
+
+use std::collections::BTreeSet;
+
+use hanse_core::{
+    source::{Capture, KINDS, OWNED_KINDS, Selection, is_incidental},
+    workload::Source,
+};
+use kube::{
+    Api, Client,
+    api::{ApiResource, DynamicObject, ListParams},
+    core::GroupVersionKind,
+    discovery::{ApiGroup, Discovery, Scope, verbs},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    failure::{Asked, Failure},
+    federation,
+    prose::clean,
+};
+
+/// The labels that name a deployment without a record of Helm. Argo CD only renders a chart, so its objects have the chart's labels.
+const NAME_LABELS: [&str; 5] = [
+    "helm.toolkit.fluxcd.io/name",
+    "kustomize.toolkit.fluxcd.io/name",
+    "argocd.argoproj.io/instance",
+    "app.kubernetes.io/instance",
+    "release",
+];
+
+/// An application that runs.
+pub(super) struct Found {
+    /// The selection that has found it.
+    pub(super) source: Source,
+    pub(super) capture: Capture,
+    /// The kinds of its objects.
+    pub(super) kinds: Vec<ApiResource>,
+    /// The custom objects that run pods or have claims.
+    pub(super) left_behind: Vec<String>,
+    /// The disruption budgets that allow no eviction now.
+    pub(super) tight_budgets: Vec<String>,
+}
+
+pub(super) fn title(object: &Value) -> String {
+    let [kind, name] = [&object["kind"], &object["metadata"]["name"]]
+        .map(|text| text.as_str().unwrap_or_default());
+    clean(&format!("{kind} '{name}'"))
+}
+
+/// `None` if no object with pods matches `asked`, or has the name of its release in a label.
+pub(super) async fn application(
+    client: &Client,
+    namespace: &str,
+    asked: Source,
+) -> Result<Option<Found>, Failure> {
+    let mut sources = vec![asked.clone()];
+    for (label, name) in NAME_LABELS
+        .into_iter()
+        .filter_map(|label| Some((label, asked.helm_release.clone()?)))
+    {
+        let mut source = asked.clone();
+        source.helm_release = None;
+        source.selector.insert(label.to_owned(), name);
+        sources.push(source);
+    }
+    for source in sources {
+        for kind in ["Deployment", "StatefulSet", "DaemonSet"] {
+            if !selected(client, Some(namespace), &built_in("apps", kind), &source)
+                .await?
+                .is_empty()
+            {
+                return select(client, namespace, source).await.map(Some);
+            }
+        }
+    }
+    Ok(None)
+}
+
+async fn select(client: &Client, namespace: &str, source: Source) -> Result<Found, Failure> {
+    let discovery = Discovery::new(client.clone()).run_aggregated();
+    let discovery = federation::answer(Asked::of("list", "apis"), discovery).await?;
+    let (mut selection, mut kinds, mut tight_budgets) =
+        (Selection::default(), Vec::new(), Vec::new());
+    for (resource, capabilities) in discovery
+        .groups()
+        .flat_map(ApiGroup::resources_by_stability)
+    {
+        let is_namespaced = capabilities.scope == Scope::Namespaced;
+        let is_searched =
+            is_namespaced || source.helm_release.is_some() && source.selector.is_empty();
+        if !is_searched
+            || !capabilities.supports_operation(verbs::LIST)
+            || is_incidental(&resource.group, &resource.kind)
+        {
+            continue;
+        }
+        let is_essential = KINDS
+            .iter()
+            .any(|(group, _, kind)| resource.group == *group && resource.kind == *kind);
+        let objects = match selected(
+            client,
+            is_namespaced.then_some(namespace),
+            &resource,
+            &source,
+        )
+        .await
+        {
+            Err(failure) if is_essential => return Err(failure),
+            listed => listed.unwrap_or_default(),
+        };
+        kinds.extend((is_namespaced && !objects.is_empty()).then_some(resource));
+        for object in objects {
+            tight_budgets
+                .extend((object["status"]["disruptionsAllowed"] == 0).then(|| title(&object)));
+            if is_namespaced {
+                selection.add(object);
+            } else if object["metadata"]["annotations"]["meta.helm.sh/release-namespace"]
+                == namespace
+            {
+                selection.require(&object);
+            }
+        }
+    }
+    let left_behind = selection.leave_owners_behind(&owners(client, namespace).await?);
+    kinds.retain(|kind| left_behind.iter().all(|object| object["kind"] != kind.kind));
+    let mut asked = BTreeSet::new();
+    while let Some(id) = selection
+        .missing()
+        .into_iter()
+        .find(|id| !asked.contains(id))
+    {
+        let resource = built_in("", &id.group_kind.kind);
+        let api = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &resource);
+        let question = Asked::of("get", "the application's objects").within(namespace);
+        if let Some(object) = federation::answer(question, api.get_opt(&id.name)).await? {
+            selection.add_named(typed(&resource, &object));
+        }
+        asked.insert(id);
+    }
+    Ok(Found {
+        source,
+        capture: selection.capture_whole(),
+        kinds,
+        left_behind: left_behind.iter().map(title).collect(),
+        tight_budgets,
+    })
+}
+
+/// The UIDs of the objects that have made pods or claims in the namespace.
+async fn owners(client: &Client, namespace: &str) -> Result<BTreeSet<String>, Failure> {
+    let mut owners = BTreeSet::new();
+    for (group, kind) in OWNED_KINDS {
+        let api = Api::<DynamicObject>::namespaced_with(
+            client.clone(),
+            namespace,
+            &built_in(group, kind),
+        );
+        let question = Asked::of("list", "the application's objects").within(namespace);
+        let listed =
+            federation::answer(question, api.list_metadata(&ListParams::default())).await?;
+        let references = listed
+            .into_iter()
+            .filter_map(|object| object.metadata.owner_references)
+            .flatten();
+        owners.extend(references.map(|owner| owner.uid));
+    }
+    Ok(owners)
+}
+
+async fn selected(
+    client: &Client,
+    namespace: Option<&str>,
+    resource: &ApiResource,
+    source: &Source,
+) -> Result<Vec<Value>, Failure> {
+    let question = Asked::of("list", "the application's objects");
+    let (api, question) = match namespace {
+        Some(namespace) => (
+            Api::<DynamicObject>::namespaced_with(client.clone(), namespace, resource),
+            question.within(namespace),
+        ),
+        None => (Api::all_with(client.clone(), resource), question),
+    };
+    let listed = federation::answer(
+        question,
+        api.list(&ListParams::default().labels(&source.label_selector())),
+    )
+    .await?;
+    let objects = listed.iter().map(|object| typed(resource, object));
+    Ok(objects.filter(|object| source.selects(object)).collect())
+}
+
+fn built_in(group: &str, kind: &str) -> ApiResource {
+    ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1", kind))
+}
+
+fn typed(resource: &ApiResource, object: &DynamicObject) -> Value {
+    let mut object = json!(object);
+    object["apiVersion"] = json!(resource.api_version);
+    object["kind"] = json!(resource.kind);
+    object
+}
