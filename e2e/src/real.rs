@@ -79,10 +79,16 @@ pub struct RealFleet {
 impl RealFleet {
     /// Packages this checkout and boots the machines. Waits until no other fleet runs: these need all of two cores.
     pub async fn start(name: &str, machine_names: &[&str]) -> Result<Self> {
-        Self::start_with(name, machine_names, Family::Ipv4).await
+        Self::start_with(name, machine_names, Family::Ipv4, &[]).await
     }
 
-    async fn start_with(name: &str, machine_names: &[&str], family: Family) -> Result<Self> {
+    /// The machines in `with_two_nodes` need IPv4.
+    async fn start_with(
+        name: &str,
+        machine_names: &[&str],
+        family: Family,
+        with_two_nodes: &[&str],
+    ) -> Result<Self> {
         let testbed = Testbed::ready().await?;
         let node_programs = Testbed::node_programs().await?;
         let binaries = Binaries::ready().await?;
@@ -114,6 +120,7 @@ impl RealFleet {
             machines.push(Machine::create(
                 machine,
                 number,
+                with_two_nodes.contains(machine),
                 work.path(),
                 software.clone(),
             )?);

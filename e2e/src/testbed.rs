@@ -56,7 +56,13 @@ const CONTROL_PLANE: Programs = Programs {
 const NODE: Programs = Programs {
     title: "Building kubelet, kube-proxy and CoreDNS (only this once)",
     packages: ["./node", "./pod"],
-    more_files: &["pod/blog.go", "pod/data.go", "pod/shop.go", "pod/train.go"],
+    more_files: &[
+        "node/disks.go",
+        "pod/blog.go",
+        "pod/data.go",
+        "pod/shop.go",
+        "pod/train.go",
+    ],
 };
 
 /// No debug information, which the linker would drop. No inlining outside the standard library, where a control plane spends

@@ -417,10 +417,17 @@ async fn a_stopped_capture_is_in_the_status_and_an_unchanged_secret_stops_none()
             .await_value(SOURCE, "fwl/wiki", "shop", CAPTURED_TITLE, value)
             .await?;
     }
+    // A killed upgrade leaves its pending record behind the next revision.
+    kubectl(
+        &fleet,
+        "-n shop label secret sh.helm.release.v1.wiki.v1 status=pending-upgrade --overwrite",
+    )
+    .await?;
     helm(&mut fleet, &["--set=volume=true,replicas=2"]).await?;
-    await_protection(&fleet, "has claims and several pods").await?;
+    fleet
+        .await_value(SOURCE, "fwl/wiki", "shop", "{.status.desired}", "2")
+        .await?;
 
-    helm(&mut fleet, &["--set=volume=true,replicas=1"]).await?;
     kubectl(
         &fleet,
         "-n shop create cronjob report --image=any --schedule=@yearly",
@@ -431,7 +438,10 @@ async fn a_stopped_capture_is_in_the_status_and_an_unchanged_secret_stops_none()
         r#"-n shop patch fwl wiki --type=merge -p {"spec":{"source":{"helmRelease":null}}}"#,
     )
     .await?;
-    await_protection(&fleet, "alone: CronJob 'report';").await?;
+    let cron_jobs = "{.spec.manifests[?(@.kind=='CronJob')].metadata.name}";
+    fleet
+        .await_value(SOURCE, "fwl/wiki", "shop", cron_jobs, "report")
+        .await?;
     fleet.end().await
 }
 
@@ -470,5 +480,145 @@ async fn an_uninstalled_release_loses_its_claim_and_can_leave() -> Result<()> {
         .kubectl(SOURCE, &["patch", "pv", "first", "second", unbind])
         .await?;
     helm(&mut fleet, &["--set=volume=true,replicas=1", "--wait"]).await?;
+    fleet.end().await
+}
+
+/// A default class for Ingresses, whose name only this cluster has.
+fn ingress_class(member: &str) -> String {
+    json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "spec": {"controller": "example.com/proxy"},
+        "metadata": {"name": member, "annotations": {"ingressclass.kubernetes.io/is-default-class": "true"}},
+    })
+    .to_string()
+}
+
+/// Helm installs the release `api`. The release `rendered` has the same chart, applied as Argo CD applies it. Both use one `ConfigMap`.
+async fn deploy_two_releases(fleet: &mut Fleet) -> Result<()> {
+    let chart = workspace::root().join("e2e/tests/federate/api");
+    let chart = chart.to_string_lossy();
+    fleet
+        .kubectl(
+            SOURCE,
+            &[
+                "create",
+                "configmap",
+                "common",
+                "-n",
+                "shop",
+                "--from-literal=zone=north",
+            ],
+        )
+        .await?;
+    fleet
+        .cluster(SOURCE)?
+        .helm(&[
+            "install",
+            "api",
+            &chart,
+            "-n",
+            "shop",
+            "--set=hasExtras=true",
+        ])
+        .await?;
+    let rendered = fleet
+        .cluster(SOURCE)?
+        .helm(&["template", "rendered", &chart, "-n", "shop"])
+        .await?;
+    fleet.apply_yaml(SOURCE, &rendered).await?;
+    fleet
+        .kubectl(
+            SOURCE,
+            &["scale", "deployment/api", "-n", "shop", "--replicas=6"],
+        )
+        .await?;
+    for name in ["api", "rendered"] {
+        let workload = fleet
+            .hanse(
+                SOURCE,
+                &["federate", name, "-n", "shop", "--helm-release", name],
+            )
+            .await?;
+        fleet.apply_yaml(SOURCE, &workload).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run rare` runs it"]
+async fn a_standby_names_its_missing_prerequisites_and_then_runs_the_whole_release() -> Result<()> {
+    let plans = [SOURCE, OTHER].map(|name| {
+        let mut plan = MemberPlan::new(name).owner("amber");
+        plan.chart_values.push("rbac.sources=true".to_owned());
+        plan
+    });
+    let mut fleet = Fleet::federated("prerequisites", plans).await?;
+    fleet.create_namespaces(OTHER, &["shop"]).await?;
+    prepare_the_source(&fleet).await?;
+    for member in [SOURCE, OTHER] {
+        fleet.apply_yaml(member, &ingress_class(member)).await?;
+    }
+    deploy_two_releases(&mut fleet).await?;
+    let protected = "{.status.conditions[?(@.type=='Protected')].message}";
+    let missing = "lubeck: it lacks IngressClass 'bergen': `kubectl annotate ingressclass OWN_CLASS hanse.dev/aliases=bergen`; \
+        it lacks ClusterRole 'api': create ClusterRole 'api'";
+    fleet
+        .await_value(SOURCE, "fwl/api", "shop", protected, missing)
+        .await?;
+    fleet
+        .kubectl(
+            OTHER,
+            &[
+                "annotate",
+                "ingressclass",
+                OTHER,
+                "hanse.dev/aliases=bergen",
+            ],
+        )
+        .await?;
+    fleet
+        .kubectl(
+            OTHER,
+            &[
+                "create",
+                "clusterrole",
+                "api",
+                "--verb=list",
+                "--resource=nodes",
+            ],
+        )
+        .await?;
+    fleet
+        .await_value(SOURCE, "fwl/api", "shop", protected, "")
+        .await?;
+
+    fleet.hanse(SOURCE, &["drain", SOURCE, "--wait"]).await?;
+    for (object, field, value) in [
+        ("deployment/api", "{.status.readyReplicas}", "6"),
+        ("deployment/rendered", "{.status.readyReplicas}", "2"),
+        ("hpa/api", "{.spec.minReplicas} {.spec.maxReplicas}", "2 10"),
+        ("ingress/defaulted", "{.spec.ingressClassName}", OTHER),
+        ("ingress/named", "{.spec.ingressClassName}", OTHER),
+        ("cronjob/api", "{.spec.suspend}", "false"),
+        ("configmap/common", "{.data.zone}", "north"),
+    ] {
+        fleet
+            .await_value(OTHER, object, "shop", field, value)
+            .await?;
+    }
+    fleet
+        .kubectl(
+            OTHER,
+            &[
+                "auth",
+                "can-i",
+                "list",
+                "pods",
+                "-n",
+                "shop",
+                "--as=system:serviceaccount:shop:api",
+            ],
+        )
+        .await?;
+    fleet.await_ready(SOURCE, "rendered", "shop").await?;
     fleet.end().await
 }

@@ -155,6 +155,22 @@ async fn everyday_events_restart_no_protected_application() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, WordPress, MariaDB, Redis and unbound: `.ci/run pods` runs it"]
+async fn one_command_protects_a_whole_release_on_two_nodes() -> Result<()> {
+    Box::pin(data::whole::run(5, false)).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, WordPress, MariaDB, Redis and unbound: `.ci/run applications` runs it"]
+async fn a_whole_release_has_100_sound_copies_and_outlasts_its_nodes() -> Result<()> {
+    let by_event = &Box::pin(data::whole::run(100, true)).await?[data::BLOG.name];
+    for event in ["node_drain", "return", "node_loss"] {
+        assert_eq!(by_event[event].lost_writes, 0, "{event}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd, WordPress, MariaDB and unbound: `.ci/run applications` runs it"]
 async fn the_blog_starts_only_on_a_whole_copy() -> Result<()> {
     let by_event = &Box::pin(data::blog::run()).await?[data::BLOG.name];

@@ -7,6 +7,7 @@ image:
   pullPolicy: IfNotPresent
 runAsUser: 33
 podAnnotations: {}
+affinity: {}
 resources:
   requests: {cpu: 50m, memory: 96Mi}
 
@@ -36,6 +37,7 @@ mariadb:
     tag: "10.11"
     pullPolicy: IfNotPresent
   runAsUser: 999
+  affinity: {}
   # The database keeps the values of its first start. An empty password is generated.
   auth:
     database: wordpress

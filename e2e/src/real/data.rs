@@ -21,6 +21,7 @@ pub mod soak;
 pub mod source;
 mod steps;
 pub mod training;
+pub mod whole;
 mod writes;
 
 use std::{

@@ -1,4 +1,4 @@
-//! One machine with a cluster of one real node. `e2e/testbed/node/boot.sh` is its PID 1.
+//! One machine with a cluster of one or two real nodes. `e2e/testbed/node/boot.sh` is its PID 1.
 
 use std::{
     env, fs, io,
@@ -27,6 +27,9 @@ use crate::{
 
 const API_PORT: u16 = 6443;
 
+/// The CSI driver in `e2e/testbed/node/disks.go`.
+const DISKS: &str = "disks.hanse.dev";
+
 /// The programs, the images and the IP family that all machines share.
 #[derive(Clone)]
 pub(super) struct Software {
@@ -43,13 +46,21 @@ pub(super) struct Software {
 pub struct Machine {
     name: String,
     port: u8,
+    /// With a second node, its volumes are disks that only one node can use at a time.
+    has_two_nodes: bool,
     directory: PathBuf,
     software: Software,
     running: Option<NetworkNamespace>,
 }
 
 impl Machine {
-    pub(super) fn create(name: &str, port: u8, parent: &Path, software: Software) -> Result<Self> {
+    pub(super) fn create(
+        name: &str,
+        port: u8,
+        has_two_nodes: bool,
+        parent: &Path,
+        software: Software,
+    ) -> Result<Self> {
         let directory = parent.join(name);
         let pki = Pki::create(
             &directory.join("pki"),
@@ -62,13 +73,14 @@ impl Machine {
         Ok(Self {
             name: name.to_owned(),
             port,
+            has_two_nodes,
             directory,
             software,
             running: None,
         })
     }
 
-    /// Its name, which is also that of its node.
+    /// Its name, which is also that of its first node. A second node has the suffix `-2`.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
@@ -120,11 +132,40 @@ impl Machine {
         output_of(&format!("{arguments:?} on {}", self.name), &mut command, "").await
     }
 
-    /// Gives the node the image in this archive.
+    /// Gives each node the image in this archive.
     pub(super) async fn import_image(&self, archive: &Path) -> Result<()> {
         let archive = archive.to_string_lossy();
         let import = ["ctr", "--namespace=k8s.io", "images", "import", &archive];
-        self.on_node(&import).await.map(drop)
+        self.on_node(&import).await?;
+        if self.has_two_nodes {
+            let mounts = format!("--mount=/proc/{}/ns/mnt", self.second_node()?);
+            self.on_node(&[&["nsenter", &mounts], &import[..]].concat())
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// The process whose child is the second node's PID 1, as the first node numbers it.
+    fn second_node(&self) -> Result<String> {
+        Ok(fs::read_to_string(self.directory.join("second/pid"))?
+            .trim()
+            .to_owned())
+    }
+
+    /// Cuts the power of the second node alone.
+    pub(super) async fn kill_second_node(&self) -> Result<()> {
+        self.on_node(&["kill", "-KILL", &self.second_node()?])
+            .await
+            .map(drop)
+    }
+
+    /// The directory of the volume of a claim.
+    pub(super) async fn volume_of(&self, namespace: &str, claim: &str) -> Result<PathBuf> {
+        let get =
+            format!("kubectl -n {namespace} get pvc {claim} -o jsonpath={{.spec.volumeName}}");
+        let volume = self.shell(&get).await?;
+        let parent = if self.has_two_nodes { "disks" } else { "" };
+        Ok(self.directory.join(parent).join(volume.trim()))
     }
 
     /// Does the job of a cloud's controller: gives a Service of type `LoadBalancer` this machine's address.
@@ -165,6 +206,7 @@ impl Machine {
             .env("HOME", &self.directory)
             .env("ADDRESS", self.address().to_string())
             .env("GATEWAY", self.software.family.address(1).to_string())
+            .env("NODES", if self.has_two_nodes { "2" } else { "1" })
             .env("CGROUP", self.cgroup())
             .env("TESTBED", self.software.testbed.binary())
             .env("NODE", self.software.node_programs.join("node"))
@@ -184,6 +226,9 @@ impl Machine {
             self.name
         ))
         .await?;
+        if self.has_two_nodes {
+            return self.prepare_two_nodes().await;
+        }
         let class = json!({
             "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "kubernetes.io/no-provisioner",
             "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
@@ -192,13 +237,35 @@ impl Machine {
         self.apply(&format!("{class}\n{volume}")).await
     }
 
-    /// Adds empty volumes of 2 GiB to the default storage class.
+    /// Each cluster has other names for its default classes, as at different providers.
+    async fn prepare_two_nodes(&mut self) -> Result<()> {
+        let name = self.name.clone();
+        self.await_success(&format!("kubectl wait --for=condition=Ready node/{name}-2"))
+            .await?;
+        let driver = json!({
+            "apiVersion": "storage.k8s.io/v1", "kind": "CSIDriver", "metadata": {"name": DISKS}, "spec": {"fsGroupPolicy": "File"},
+        });
+        let storage = json!({
+            "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": DISKS, "volumeBindingMode": "WaitForFirstConsumer",
+            "metadata": {"name": format!("{name}-disks"), "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+        });
+        let ingress = json!({
+            "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "spec": {"controller": "example.com/proxy"},
+            "metadata": {"name": format!("{name}-proxy"), "annotations": {"ingressclass.kubernetes.io/is-default-class": "true"}},
+        });
+        self.apply(&format!("{driver}\n{storage}\n{ingress}")).await
+    }
+
+    /// Adds empty volumes of 2 GiB to the default storage class. A cluster with two nodes provisions its volumes.
     pub(super) async fn add_volumes(&self, count: usize) -> Result<()> {
         self.add_named_volumes("volume", count).await
     }
 
     /// The same with names that begin with `prefix`.
     pub(super) async fn add_named_volumes(&self, prefix: &str, count: usize) -> Result<()> {
+        if self.has_two_nodes {
+            return Ok(());
+        }
         let mut volumes = Vec::new();
         for name in (0..count).map(|number| format!("{prefix}-{number}")) {
             let path = self.directory.join(&name);
@@ -274,9 +341,11 @@ impl Machine {
             format!("the pods of {} have ended", self.name),
             SOON,
             async || {
-                remove_cgroup(&root.join(self.cgroup()))?;
-                for controller in fs::read_dir(root)? {
-                    remove_cgroup(&controller?.path().join(self.cgroup()))?;
+                for cgroup in [self.cgroup(), format!("{}-2", self.cgroup())] {
+                    remove_cgroup(&root.join(&cgroup))?;
+                    for controller in fs::read_dir(root)? {
+                        remove_cgroup(&controller?.path().join(&cgroup))?;
+                    }
                 }
                 Ok(())
             },

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# PID 1 of one machine: starts a cluster of one real node. e2e/src/real/machine.rs runs it in new network, PID, mount, UTS and IPC
+# PID 1 of one machine: starts a cluster of real nodes. e2e/src/real/machine.rs runs it in new network, PID, mount, UTS and IPC
 # namespaces, in the machine's directory, which has pki/ and the kubeconfigs. Killing it ends every pod and every mount.
 #
-# Variables: NAME, ADDRESS, GATEWAY, CGROUP, TESTBED and NODE (programs), IMAGES (a directory of OCI archives), POD_IMAGE.
+# Variables: NAME, ADDRESS, GATEWAY, CGROUP, TESTBED and NODE (programs), IMAGES (a directory of OCI archives), POD_IMAGE, NODES (1 or 2).
+#
+# With two nodes, the script runs once more with the argument `second`, in the directory second/ and in namespaces inside the machine's.
 set -euo pipefail
 [ $$ = 1 ] || { echo "this script changes mounts and routes: it runs only as PID 1 of its own namespaces" >&2; exit 2; }
 
@@ -12,8 +14,11 @@ if [[ $ADDRESS == *:* ]]; then
   # Without the search for duplicates, an address works at once.
   for link in all default; do echo 0 >/proc/sys/net/ipv6/conf/$link/accept_dad; done
 else
-  PREFIX=24 PODS=10.244.0.0/24 SERVICES=10.96.0.0/16 CLUSTER_DNS=10.245.0.10 ANYWHERE=0.0.0.0/0
+  PREFIX=24 PODS=10.244.0.0/16 SERVICES=10.96.0.0/16 CLUSTER_DNS=10.245.0.10 ANYWHERE=0.0.0.0/0
 fi
+OWN_PODS=${PODS/%16/24}
+# The ends of the link between the nodes, and the pods of the second node.
+FIRST=10.250.0.1 SECOND=10.250.0.2 SECOND_PODS=10.244.1.0/24
 
 # Waits up to two minutes until a command succeeds.
 await() {
@@ -31,12 +36,30 @@ network() {
   echo "$NAME" >/proc/sys/kernel/hostname
   await ip link show eth0
   ip link set lo up
-  ip address add "$CLUSTER_DNS" dev lo scope host
   ip address add "$ADDRESS/$PREFIX" dev eth0
   ip link set eth0 up
   # The gateway forwards nothing, but the addresses of Services need a route.
   ip route add default via "$GATEWAY"
 }
+
+# The first node routes between the pods of both nodes, and hides them all behind the machine's address.
+start_second_node() {
+  mkdir -p disks second/logs
+  ln -sfn ../disks ../pki --target-directory=second
+  sed "s/127.0.0.1/$ADDRESS/" admin.kubeconfig >second/admin.kubeconfig
+  env --chdir=second NAME="$NAME-2" CGROUP="$CGROUP-2" ADDRESS=$SECOND GATEWAY=$FIRST \
+    unshare --net --pid --mount --uts --ipc --kill-child --mount-proc bash "$0" second >>second/logs/boot.log 2>&1 &
+  echo $! >second/pid
+  await has_own_network $!
+  ip link add second type veth peer name eth0 netns $!
+  ip address add $FIRST/24 dev second
+  ip link set second up
+  ip route add $SECOND_PODS via $SECOND
+  echo 1 >/proc/sys/net/ipv4/ip_forward
+  iptables -t nat -A POSTROUTING -o eth0 -s 10.0.0.0/8 -j MASQUERADE
+}
+
+has_own_network() { [ "$(readlink "/proc/$1/ns/net")" != "$(readlink /proc/self/ns/net)" ]; }
 
 mounts() {
   mkdir -p kubelet pod-logs sysctl cni volume
@@ -81,10 +104,12 @@ controllers() {
 
 runtime() {
   # Routed links need no module br_netfilter, and keep the address of a pod that calls a Service.
+  local masquerades=true
+  [ "$NODES" = 1 ] || masquerades=false
   cat >cni/pods.conflist <<END
 {"cniVersion": "0.4.0", "name": "pods", "plugins": [{
-  "type": "ptp", "ipMasq": true,
-  "ipam": {"type": "host-local", "subnet": "$PODS", "routes": [{"dst": "$ANYWHERE"}]}
+  "type": "ptp", "ipMasq": $masquerades,
+  "ipam": {"type": "host-local", "subnet": "$OWN_PODS", "routes": [{"dst": "$ANYWHERE"}]}
 }]}
 END
   cat >containerd.toml <<END
@@ -132,6 +157,11 @@ END
   # The limits of conntrack hold for the whole host; 0 leaves them alone.
   start "$NODE" kube-proxy --kubeconfig=admin.kubeconfig --cluster-cidr=$PODS --oom-score-adj=0 --conntrack-max-per-core=0 \
     --conntrack-min=0 --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0
+  [ "$NODES" = 1 ] || start "$NODE" disks admin.kubeconfig "$PWD/disks" "$@"
+}
+
+dns() {
+  ip address add "$CLUSTER_DNS" dev lo scope host
   # Answers are cached for 30 s, as in most clusters.
   cat >Corefile <<END
 .:53 {
@@ -147,11 +177,21 @@ END
 }
 
 network
+if [ "${1:-}" = second ]; then
+  OWN_PODS=$SECOND_PODS
+elif [ "$NODES" = 2 ]; then
+  start_second_node
+fi
 mounts
 cgroups
-api_server
+[ $# = 1 ] || api_server
 runtime
 await "${TESTBED%/*}/kubectl" --kubeconfig=admin.kubeconfig get --raw=/readyz
-controllers
-node
+if [ $# = 1 ]; then
+  node
+else
+  controllers
+  node controller
+  dns
+fi
 wait

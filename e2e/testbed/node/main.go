@@ -1,6 +1,6 @@
 // Node has the components that only a cluster with real pods needs. Its first argument chooses the component:
 //
-//	node kubelet|kube-proxy|coredns ARGUMENTS...
+//	node kubelet|kube-proxy|coredns|disks ARGUMENTS...
 package main
 
 import (
@@ -20,7 +20,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		log.Fatal("usage: node kubelet|kube-proxy|coredns [ARGUMENTS]")
+		log.Fatal("usage: node kubelet|kube-proxy|coredns|disks [ARGUMENTS]")
 	}
 	os.Args = os.Args[1:]
 	switch os.Args[0] {
@@ -30,6 +30,8 @@ func main() {
 		os.Exit(cli.Run(proxy.NewProxyCommand()))
 	case "coredns":
 		coremain.Run()
+	case "disks":
+		log.Fatal(serveDisks(os.Args[1], os.Args[2], len(os.Args) > 3))
 	default:
 		log.Fatalf("unknown component %q", os.Args[0])
 	}

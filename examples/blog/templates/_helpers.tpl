@@ -22,6 +22,9 @@ helm.sh/chart: {{ $root.Chart.Name }}-{{ $root.Chart.Version }}
 {{- define "blog.pod" -}}
 automountServiceAccountToken: false
 terminationGracePeriodSeconds: 10
+{{- with .affinity }}
+affinity: {{ toJson . }}
+{{- end }}
 securityContext:
   runAsNonRoot: true
   runAsUser: {{ int .runAsUser }}

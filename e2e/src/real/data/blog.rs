@@ -30,7 +30,7 @@ const PODS: u32 = 2;
 /// The attempts to copy, whole or incomplete, that are checked under load.
 const ATTEMPTS: usize = 20;
 
-const DATABASE_CLAIM: &str = "data-blog-mariadb-0";
+pub(super) const DATABASE_CLAIM: &str = "data-blog-mariadb-0";
 
 /// The mover's store has to fit into a test volume.
 const VALUES: &str = "--set 'persistence.size=400Mi,mariadb.persistence.size=600Mi'";
@@ -75,14 +75,14 @@ pub async fn run() -> Result<Outcomes> {
     Ok(drill.outcomes)
 }
 
-async fn script(name: &str, argument: &Path) -> Result<String> {
+pub(super) async fn script(name: &str, argument: &Path) -> Result<String> {
     let mut command = Command::new(workspace::root().join("e2e/testbed/blog").join(name));
     output_of(name, command.arg(argument), "").await
 }
 
 impl Drill {
     /// `MariaDB` writes at each start, so the source's files wait for their owner if the kubelet was faster than the hold.
-    async fn give_up_late_writes(&self) -> Result<()> {
+    pub(super) async fn give_up_late_writes(&self) -> Result<()> {
         let followed = await_condition("the source follows", SOON, async || {
             let status = self.status(BLOG).await?;
             if status.to_string().contains("WritesSetAside") {
@@ -100,7 +100,7 @@ impl Drill {
         Ok(followed.await?)
     }
 
-    async fn sql(&self, member: &str, statements: &str) -> Result<String> {
+    pub(super) async fn sql(&self, member: &str, statements: &str) -> Result<String> {
         let client = format!(
             r#"MYSQL_PWD=$MARIADB_PASSWORD mariadb -uwordpress wordpress -Ne "{statements}""#
         );
@@ -113,6 +113,10 @@ impl Drill {
 
     async fn await_sound_blog(&self, member: &str) -> Result<()> {
         self.await_copies_of(member, PODS, &[], "").await?;
+        self.check_tables(member).await
+    }
+
+    pub(super) async fn check_tables(&self, member: &str) -> Result<()> {
         let tables = self.sql(member, "SHOW TABLES").await?;
         let tables: Vec<_> = tables.lines().collect();
         let report = self
@@ -164,7 +168,7 @@ impl Drill {
         Ok(message)
     }
 
-    /// The blog is not safe while its `CronJob` stays behind.
+    /// Without `--restart`, the copies are `Live`.
     async fn federate_the_blog(&self) -> Result<()> {
         let chart = workspace::root().join("examples/blog");
         let install = format!(
@@ -179,13 +183,8 @@ impl Drill {
             let assign = async || machine.assign_load_balancer("shop", "blog-wordpress").await;
             await_condition("the Service exists", SOON, assign).await?;
         }
-        self.await_reason("Protected", "LeftBehind", "CronJob 'blog-cron'")
+        self.await_reason("Protected", "CopyCurrent", "again with `--restart`")
             .await?;
-        let status = self.shell(HOME, "kubectl hanse status").await?;
-        ensure!(
-            status.starts_with("AT RISK") && status.contains("blog-cron"),
-            "{status}"
-        );
         let upgrade = format!(
             "helm upgrade blog '{}' -n shop {VALUES} --set cron.enabled=false,podAnnotations.edition=second --wait",
             chart.display()
@@ -214,34 +213,27 @@ impl Drill {
         self.await_follower(SOURCE, HOME).await
     }
 
-    /// The directory of the home's claim whose name begins with `prefix`.
-    async fn volume_of(&self, prefix: &str) -> Result<PathBuf> {
-        let list = self
-            .shell(
-                HOME,
-                "kubectl get pv -o custom-columns=:.spec.claimRef.name,:.spec.hostPath.path",
-            )
-            .await?;
-        let row = list.lines().find(|row| row.starts_with(prefix));
-        Ok(row
-            .and_then(|row| row.split_once(' '))
-            .with_context(|| list.clone())?
-            .1
-            .trim()
-            .into())
+    /// The directory of a claim in the home.
+    async fn volume_of(&self, claim: &str) -> Result<PathBuf> {
+        self.fleet.machine(HOME)?.volume_of("shop", claim).await
+    }
+
+    /// The `state.json` of the home's mover for this pod of a `StatefulSet`.
+    pub(super) async fn state_file_of(&self, pod: &str) -> Result<PathBuf> {
+        let find = format!("kubectl -n shop get pvc -o name | grep -o 'hanse-data-.*-{pod}$'");
+        Ok(self
+            .volume_of(self.shell(HOME, &find).await?.trim())
+            .await?
+            .join("state.json"))
     }
 
     /// The follower's files change only together with the time of its copy, and each copy opens.
     async fn check_copies_under_load(&self) -> Result<()> {
         let (volume, store) = (
             self.volume_of(DATABASE_CLAIM).await?,
-            self.volume_of("hanse-data-").await?,
+            self.state_file_of("blog-mariadb-0").await?,
         );
-        let state = || -> Result<Value> {
-            Ok(serde_json::from_slice(&fs::read(
-                store.join("state.json"),
-            )?)?)
-        };
+        let state = || -> Result<Value> { Ok(serde_json::from_slice(&fs::read(&store)?)?) };
         let take = format!(
             "rm -rf copy; cp -r '{}/data' copy; find copy -type f | sort | xargs cksum",
             volume.display()
@@ -255,7 +247,10 @@ impl Drill {
                     self.sql(SOURCE, "OPTIMIZE TABLE wp_posts; DO SLEEP(1)")
                         .await?;
                     let before = state()?;
-                    ensure!(before != last && before["pending"].is_null(), "{before}");
+                    ensure!(
+                        before != last && before["pending"].is_null() && before["staged"].is_null(),
+                        "{before}"
+                    );
                     let files = self.shell(HOME, &take).await?;
                     ensure!(state()? == before, "the next attempt has ended meanwhile");
                     Ok((before, files))

@@ -1,7 +1,7 @@
-//! Everyday events hit three protected applications and a plain application, which all run in the owner's cluster.
+//! Everyday events hit four protected applications and a plain application, which all run in the owner's cluster.
 //!
-//! `twin` is the plain file server after `kubectl hanse federate`. `files` has a fence, and `orders` is `PostgreSQL` with a quorum. All three
-//! have the patience that the CLI writes. An event is an error if two servers took writes at once, or if an unreported write is missing.
+//! `twin` is the plain file server after `kubectl hanse federate`, and `fenced` the same after `federate --restart`. `files` is a written
+//! workload with a fence, and `orders` is `PostgreSQL` with a quorum. All four have the patience that the CLI writes. An event is an error if two servers took writes at once, or if an unreported write is missing.
 
 mod events;
 mod leave;
@@ -17,7 +17,10 @@ use serde_json::{Value, json};
 
 use self::events::Event;
 use super::{Clients, Drill, FILES, HOME, ORDERS, Store, setup, writes::now_ms};
-use crate::condition::{SOON, await_condition};
+use crate::{
+    condition::{SOON, await_condition},
+    real::switch::Family,
+};
 
 const PLAIN: Store = Store {
     name: "plain",
@@ -29,7 +32,12 @@ const TWIN: Store = Store {
     kind: "files",
     address: "twin:8080",
 };
-const PROTECTED: [Store; 3] = [TWIN, FILES, ORDERS];
+const FENCED: Store = Store {
+    name: "fenced",
+    kind: "files",
+    address: "fenced:8080",
+};
+const PROTECTED: [Store; 4] = [TWIN, FENCED, FILES, ORDERS];
 
 /// The member whose clients call through the gateways.
 const REMOTE: &str = "bergen";
@@ -37,7 +45,8 @@ const REMOTE: &str = "bergen";
 /// The clients write for this long after an event, so that a late stop counts too.
 const AFTERMATH_MS: u64 = 8_000;
 
-const EVENTS: [(&str, Event); 13] = [
+const EVENTS: [(&str, Event); 14] = [
+    ("node_drain", Event::NodeDrain),
     ("api_server_away_40s", Event::ApiServerAway(40)),
     ("voter_evicted", Event::VoterEvicted),
     ("operators_killed", Event::OperatorsKilled),
@@ -125,23 +134,33 @@ fn plain_objects(store: Store) -> Result<String> {
 
 impl Bench {
     async fn start() -> Result<Self> {
-        let fleet = setup::boot("harm", &PROTECTED).await?;
+        let fleet = setup::boot_with("harm", &PROTECTED, Family::Ipv4, &[HOME]).await?;
+        // Only the drain uses the second node.
+        fleet
+            .machine(HOME)?
+            .shell("kubectl cordon lubeck-2")
+            .await?;
         let fleet = setup::install_with(fleet, &[FILES, ORDERS], workload).await?;
         for machine in &fleet.machines {
-            machine.add_named_volumes("spare", 6).await?;
+            machine.add_named_volumes("spare", 10).await?;
         }
         let home = fleet.machine(HOME)?;
-        for store in [PLAIN, TWIN] {
+        for store in [PLAIN, TWIN, FENCED] {
             home.apply(&plain_objects(store)?).await?;
         }
         home.shell(
             r"kubectl label namespace shop hanse.dev/source=allowed
-            kubectl -n shop rollout status statefulset/twin --timeout=2m
-            kubectl hanse federate twin -n shop -l app=twin | sed 's/owners: \[\]/owners: [fjord, daugava]/' | kubectl apply -f -",
+            kubectl -n shop rollout status statefulset/twin statefulset/fenced --timeout=2m
+            kubectl hanse federate twin -n shop -l app=twin --owners fjord,daugava | kubectl apply -f -
+            kubectl hanse federate fenced -n shop -l app=fenced --owners fjord,daugava --restart | kubectl apply -f -",
         )
         .await?;
         let mut bench = Self {
-            drill: Drill::new(fleet, &[PLAIN, TWIN, FILES, ORDERS], Clients::InPods),
+            drill: Drill::new(
+                fleet,
+                &[PLAIN, TWIN, FENCED, FILES, ORDERS],
+                Clients::InPods,
+            ),
             harms: Harms::new(),
             has_remote_client: true,
         };
@@ -149,6 +168,7 @@ impl Bench {
         for (member, store) in [
             (HOME, PLAIN),
             (HOME, TWIN),
+            (HOME, FENCED),
             (HOME, FILES),
             (HOME, ORDERS),
             (REMOTE, ORDERS),
@@ -252,9 +272,14 @@ impl Bench {
         Ok(())
     }
 
-    /// Moves the written workloads to `primary`, and waits until all are protected. The twin returns to its source by itself.
+    /// Moves the written workloads to `primary`, and waits until all are protected. The federated workloads return to their source by themselves.
     async fn settle(&self, primary: &str) -> Result<()> {
-        for (store, member) in [(FILES, primary), (ORDERS, primary), (TWIN, HOME)] {
+        for (store, member) in [
+            (FILES, primary),
+            (ORDERS, primary),
+            (TWIN, HOME),
+            (FENCED, HOME),
+        ] {
             await_condition(
                 format!("{} is protected in {member}", store.name),
                 2 * SOON,
@@ -272,7 +297,9 @@ impl Bench {
                             && status["failover"]["pending"].is_null(),
                         "{status}"
                     );
-                    if status["data"]["primary"] != member && store.name != TWIN.name {
+                    if status["data"]["primary"] != member
+                        && ![TWIN.name, FENCED.name].contains(&store.name)
+                    {
                         self.drill
                             .shell(
                                 HOME,

@@ -16,7 +16,7 @@ const USERS: [u64; 3] = [1_000_680_000, 1_001_230_000, 1_000_910_000];
 
 /// Nodes, pods and Services have IPv6 addresses only.
 pub async fn with_ipv6_only() -> Result<Outcomes> {
-    let fleet = setup::boot_with("ipv6", &[FILES], Family::Ipv6).await?;
+    let fleet = setup::boot_with("ipv6", &[FILES], Family::Ipv6, &[]).await?;
     lose_power(setup::install_with(fleet, &[FILES], setup::example).await?).await
 }
 

@@ -21,10 +21,15 @@ const RIGHTS: &str = r#"--set rbac.sources=true --set-json 'rbac.extraKinds=[{"a
 
 /// Boots the machines with volumes for the copies, and with the operator of `CloudNativePG` if a store needs it.
 pub(super) async fn boot(name: &str, stores: &[Store]) -> Result<RealFleet> {
-    boot_with(name, stores, Family::Ipv4).await
+    boot_with(name, stores, Family::Ipv4, &[]).await
 }
 
-pub(super) async fn boot_with(name: &str, stores: &[Store], family: Family) -> Result<RealFleet> {
+pub(super) async fn boot_with(
+    name: &str,
+    stores: &[Store],
+    family: Family,
+    with_two_nodes: &[&str],
+) -> Result<RealFleet> {
     if let Some(obstacle) = real::obstacle() {
         bail!("not run: {obstacle}");
     }
@@ -39,7 +44,7 @@ pub(super) async fn boot_with(name: &str, stores: &[Store], family: Family) -> R
             bail!("failed to build CloudNativePG");
         }
     }
-    let fleet = RealFleet::start_with(name, &MEMBERS, family).await?;
+    let fleet = RealFleet::start_with(name, &MEMBERS, family, with_two_nodes).await?;
     if has_database {
         try_join_all(fleet.machines.iter().map(|it| install_operator(it, &cnpg))).await?;
     }
@@ -103,13 +108,10 @@ pub(super) async fn await_database_operators(fleet: &RealFleet) -> Result<()> {
 }
 
 async fn install_operator(machine: &Machine, directory: &Path) -> Result<()> {
-    let directory = directory.display();
-    for image in ["operator", "postgresql"] {
-        let archive = format!("{directory}/{image}.tar");
-        machine
-            .on_node(&["ctr", "--namespace=k8s.io", "images", "import", &archive])
-            .await?;
+    for image in ["operator.tar", "postgresql.tar"] {
+        machine.import_image(&directory.join(image)).await?;
     }
+    let directory = directory.display();
     machine
         .shell(&format!(
             "kubectl apply --server-side -f '{directory}/operator.yaml'"

@@ -19,7 +19,7 @@ use crate::{
     workspace,
 };
 
-const GUIDE: &str = include_str!("../../../../docs/federate.md");
+pub(super) const GUIDE: &str = include_str!("../../../../docs/federate.md");
 
 pub(super) const SOURCE: &str = "bergen";
 
@@ -319,8 +319,11 @@ impl Drill {
             Testbed::ready().await?.reaper(),
         )?;
         let pods = self.shell(SOURCE, PODS).await?;
-        self.shell(SOURCE, install::block(GUIDE, "kubectl hanse federate")?)
-            .await?;
+        self.shell(
+            SOURCE,
+            install::block(GUIDE, "kubectl hanse federate wiki")?,
+        )
+        .await?;
         self.await_copies(SOURCE, &[HOME], "Current").await?;
         drop(load);
         let log = fs::read_to_string(log)?;

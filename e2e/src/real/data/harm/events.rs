@@ -11,13 +11,15 @@ const VOTER: &str = "statefulset/hanse";
 const OPERATORS: &str = "statefulset/hanse deployment/hanse-standby";
 
 /// The pods of the applications and of the databases that follow.
-const PODS: &str = "kubectl get pods -A -o jsonpath='{range .items[*]}{.metadata.name} {.metadata.uid}{\"\\n\"}{end}' | grep -E '^(orders|files|twin)-[0-9]+ '";
+const PODS: &str = "kubectl get pods -A -o jsonpath='{range .items[*]}{.metadata.name} {.metadata.uid}{\"\\n\"}{end}' | grep -E '^(orders|files|twin|fenced)-[0-9]+ '";
 
 /// An event in the owner's cluster, with its length in seconds.
 #[derive(Clone, Copy)]
 pub(super) enum Event {
     /// No pod reaches the API server.
     ApiServerAway(u64),
+    /// The file servers and their movers leave the first node, and then the second node.
+    NodeDrain,
     VoterEvicted,
     OperatorsKilled,
     /// The operators reach no other member. Clients and gateways do.
@@ -45,6 +47,7 @@ impl Bench {
             Event::ApiServerAway(seconds) => self.drop_packets("--dports 443,6443", seconds).await,
             Event::Cut(seconds) => self.drop_packets("--ports 7443", seconds).await,
             Event::EgressDenied(seconds) => self.drop_packets("--dports 7444", seconds).await,
+            Event::NodeDrain => self.drain_both_nodes().await,
             Event::VoterEvicted => {
                 self.drill
                     .shell(HOME, "kubectl -n hanse-system delete pod hanse-0")
@@ -77,6 +80,19 @@ impl Bench {
         }
     }
 
+    async fn drain_both_nodes(&mut self) -> Result<()> {
+        for (from, to) in [("lubeck", "lubeck-2"), ("lubeck-2", "lubeck")] {
+            let drain =
+                format!("kubectl drain {from} --delete-emptydir-data --timeout=2m --pod-selector");
+            let script = format!(
+                "kubectl uncordon {to}; {drain}=hanse.dev/data & {drain}='app in (plain, twin, fenced, files)'; wait $!"
+            );
+            self.drill.shell(HOME, &script).await?;
+            self.await_writes().await?;
+        }
+        Ok(())
+    }
+
     async fn drop_packets(&self, ports: &str, seconds: u64) -> Result<()> {
         let rule = format!("PREROUTING -t raw -p tcp -m multiport {ports} -j DROP");
         let script = format!("iptables -I {rule}; sleep {seconds}; iptables -D {rule}");
@@ -84,7 +100,8 @@ impl Bench {
     }
 
     async fn for_each_workload(&self, verb: &str) -> Result<()> {
-        let script = format!("echo twin files orders | xargs -n1 -P3 kubectl hanse {verb} -n shop");
+        let script =
+            format!("echo twin fenced files orders | xargs -n1 -P4 kubectl hanse {verb} -n shop");
         self.drill.shell(HOME, &script).await.map(drop)
     }
 

@@ -24,7 +24,7 @@ impl Bench {
         self.erase_copies().await?;
 
         let since_ms = self.begin().await?;
-        let restart = "helm uninstall hanse -n hanse-system --wait; kubectl -n shop delete pod plain-0 twin-0 files-0 orders-1";
+        let restart = "helm uninstall hanse -n hanse-system --wait; kubectl -n shop delete pod plain-0 twin-0 fenced-0 files-0 orders-1";
         self.drill.shell(HOME, restart).await?;
         self.await_writes().await?;
         self.measure("uninstalled_and_restarted", since_ms, &[])
