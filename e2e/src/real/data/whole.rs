@@ -37,7 +37,8 @@ const NAMESPACE: &str = "kubectl create namespace shop; kubectl label namespace 
 const APPLICATION: &str =
     "kubectl -n shop get pods -l '!hanse.dev/data,!batch.kubernetes.io/job-name'";
 
-const MOVERS: &str = "kubectl -n shop get pods -l hanse.dev/data -o jsonpath='{range .items[*]}{.metadata.uid} {..restartCount} {end}'";
+/// Prints the name of each mover's pod, and the restarts of its container.
+const MOVERS: &str = "kubectl -n shop get pods -l hanse.dev/data -o jsonpath='{range .items[*]}{.metadata.name} {..restartCount},{end}'";
 
 /// Runs the story with so many `copies`. With `goes_on`, it also drains a node, returns to the source, kills a node and leaves Hanse.
 pub async fn run(copies: usize, goes_on: bool) -> Result<Outcomes> {
@@ -218,9 +219,14 @@ impl Drill {
         self.check_tables(HOME).await?;
         self.judge("power_loss", &[CUSTOMER], Some(SOURCE)).await?;
         self.ensure_fences_and_two_nodes(HOME).await?;
+        // The scheduler weighs the spread of Redis against the nodes of its movers, so a mover of Redis may have followed its pod.
+        let now = self.shell(HOME, MOVERS).await?;
+        let kept = movers
+            .split_terminator(',')
+            .filter(|mover| now.contains(mover));
         ensure!(
-            self.shell(HOME, MOVERS).await? == movers,
-            "a mover has restarted for its new role"
+            kept.count() >= 2,
+            "the movers have restarted for their new role: {movers} became {now}"
         );
         self.shell(
             HOME,
