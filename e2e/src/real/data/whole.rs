@@ -161,7 +161,13 @@ impl Drill {
             let volume = home.volume_of("shop", &format!("data-{pod}")).await?;
             take = format!("{take}; cp -r '{}' copy/{pod}", volume.display());
         }
-        let count = "redis-cli -h $(kubectl -n shop get service redis-leader -o jsonpath={.spec.clusterIP}) -r -1 -i 0.02 incr counter >/dev/null";
+        let count = "redis-cli -h $(kubectl -n shop get service redis-leader -o jsonpath={.spec.clusterIP}) -r 1000 -i 0.02 incr counter >/dev/null";
+        // A command of the shell has a timeout, so the writer consists of many commands.
+        let write = async {
+            loop {
+                self.shell(SOURCE, count).await?;
+            }
+        };
         let open_all = async {
             let (mut last, mut counted) = (Value::Null, 0);
             for number in 1..=copies {
@@ -197,7 +203,7 @@ impl Drill {
         };
         tokio::select! {
             opened = open_all => opened,
-            ended = self.shell(SOURCE, count) => ended.and(Err(anyhow::anyhow!("the writer of Redis has ended"))),
+            failed = write => failed,
         }
     }
 

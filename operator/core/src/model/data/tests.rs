@@ -256,7 +256,7 @@ fn ready_pods_keep_their_guard_or_its_absence_through_an_upgrade() {
         .unwrap()
         .id();
     released["spec"]["template"]["spec"]["affinity"] =
-        json!({"podAffinity": {guard::REQUIRED: [guard::beside(DATA_LABEL, &id)]}});
+        json!({"podAffinity": {mover::REQUIRED: [mover::beside(DATA_LABEL, &id)]}});
     assert_eq!(
         running(released.clone()).as_ref(),
         Some(&released["spec"]["template"])
