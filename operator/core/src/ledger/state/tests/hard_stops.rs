@@ -89,6 +89,13 @@ fn fenced_source(label: &str) -> WorkloadSpec {
 }
 
 impl Ledger {
+    /// Loses `host`, and returns whether its pods count as stopped once the hard stops there are certain.
+    fn has_stopped_early(&mut self, host: &str) -> bool {
+        self.expire(&[host]);
+        self.fence_hard_stops(host);
+        self.state.has_stopped(&workload(WEB), &member(host))
+    }
+
     fn confirm_fences(&mut self, sender: u8, generation: Generation) {
         let workload = workload(WEB);
         accepted(self.ask(
@@ -110,7 +117,7 @@ fn a_source_stops_hard_only_after_its_own_member_has_confirmed_the_fences() {
         if let Some(sender) = sender {
             ledger.confirm_fences(sender, ledger.generation(WEB));
         }
-        assert_eq!(ledger.fails_over_early("four"), is_early, "{sender:?}");
+        assert_eq!(ledger.has_stopped_early("four"), is_early, "{sender:?}");
     }
 }
 
@@ -123,5 +130,5 @@ fn a_version_with_other_pods_needs_a_confirmation_of_its_own() {
     ledger.confirm_fences(4, first);
     ledger.put(fenced_source("other"));
     ledger.confirm_fences(4, first);
-    assert!(!ledger.fails_over_early("four"));
+    assert!(!ledger.has_stopped_early("four"));
 }

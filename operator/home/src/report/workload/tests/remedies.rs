@@ -115,7 +115,7 @@ fn a_workload_accepts_each_setting_that_its_conditions_advise() {
                 .fold(&mut written, |parent, field| &mut parent[field]) = json!(value);
         }
         let changed = running(&written, &current);
-        assert_eq!(changed.spec.check(&"shop".parse().unwrap()), Ok(()));
+        assert_eq!(changed.spec.check_draft(&"shop".parse().unwrap()), Ok(()));
         assert_eq!(
             condition(&status_of(&changed, None, true), PROTECTED).reason,
             "CopyCurrent"
