@@ -16,6 +16,7 @@ spec:
     resourceRules:
       - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
       - {apiGroups: [batch], apiVersions: [v1], operations: [CREATE], resources: [jobs]}
+      - {apiGroups: [postgresql.cnpg.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [clusters]}
   variables:
     - name: labels
       expression: "has(object.metadata.labels) ? object.metadata.labels : {}"
@@ -36,14 +37,38 @@ spec:
       expression: >-
         variables.job.matches('.-[0-9]+$') &&
         variables.job.substring(0, variables.job.lastIndexOf('-')) in params.data[?'cronJobs'].orValue('').split(',')
-    # A pod with the label hanse.dev/data copies the volumes.
+    - name: isDatabase
+      expression: "request.resource.resource == 'clusters'"
+    - name: database
+      expression: "params.data[?'database'].orValue('')"
+    # A pod with the label hanse.dev/data copies the volumes, and the pods of the database follow the primary.
     - name: isCovered
       expression: >-
-        !('hanse.dev/data' in variables.labels) &&
+        !variables.isDatabase && !('hanse.dev/data' in variables.labels) &&
+        (variables.database == '' || variables.labels[?'cnpg.io/cluster'].orValue('') != variables.database) &&
         (variables.isOfACronJob || variables.isPod && (variables.isSelected || variables.mountsAClaim))
     - name: admitsFenced
       expression: "params.data[?'admits'].orValue('') == 'Fenced'"
+    - name: annotations
+      expression: "has(object.metadata.annotations) ? object.metadata.annotations : {}"
+    - name: needsAdditions
+      expression: >-
+        request.name == variables.database && 'fenced' in params.data &&
+        (oldObject == null || oldObject.metadata.?annotations[?'hanse.dev/database'].hasValue())
+    # Without the webhook, an upgrade replaces each of these fields that its chart has.
+    - name: hasAdditions
+      expression: >-
+        'hanse.dev/database' in variables.annotations && variables.annotations[?'cnpg.io/podPatch'].orValue('').contains('hanse-fence') &&
+        dyn(object.spec).?replica.?source.orValue('') == 'hanse-source' &&
+        dyn(object.spec).?managed.?roles.orValue([]).exists(role, role.name == 'hanse_replica') &&
+        dyn(object.spec).?postgresql.?pg_hba.orValue([]).exists(rule, rule.contains(' hanse_replica ')) &&
+        dyn(object.spec).?monitoring.?customQueriesConfigMap.orValue([]).exists(queries, queries.name.startsWith('hanse-data-'))
   validations:
+    - expression: >-
+        !variables.isDatabase ||
+        !('hanse.dev/database-request' in variables.annotations) && (!variables.needsAdditions || variables.hasAdditions)
+      reason: Forbidden
+      message: This Cluster needs its role from Hanse's webhook. Check Hanse's operators, and the label hanse.dev/source of the namespace
     # A pod with the label hanse.dev/hold is the operator's test.
     - expression: "!('hanse.dev/hold' in variables.labels) && (!variables.isCovered || variables.admitsFenced)"
       reason: Forbidden

@@ -180,6 +180,12 @@ rules:
     resources:
       {{- toYaml .resources | nindent 6 }}
     verbs: [get, list, watch, create, update, patch, delete]
+  {{- if has "postgresql.cnpg.io" .apiGroups }}
+  # To have a follower's database cloned anew without deleting its Cluster.
+  - apiGroups: [postgresql.cnpg.io]
+    resources: [clusters/status]
+    verbs: [patch]
+  {{- end }}
   {{- end }}
 {{- if not .Values.rbac.workloadRole }}
 ---

@@ -20,4 +20,5 @@ webhooks:
       matchLabels: {hanse.dev/source: allowed}
     rules:
       - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
+      - {apiGroups: [postgresql.cnpg.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [clusters]}
 {{- end }}

@@ -13,9 +13,10 @@ use crate::schema::{self, DNS_LABEL, DURATION, MAX_SAFE_INTEGER};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DataRules {
-    /// `Volumes` copies the files of all claims at an interval. `CloudNativePG` streams the log of the one `Cluster` in `manifests`.
+    /// `Volumes` copies the files of all claims at an interval. `CloudNativePG` streams the log of the one `Cluster` in `manifests`,
+    /// and copies the claims beside it as `Volumes` does.
     pub driver: DataDriver,
-    /// The time between two copies of driver `Volumes`: `1s` to `168h`; default `1m`.
+    /// The time between two copies of the claims: `1s` to `168h`; default `1m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 6), regex(pattern = DURATION))]
     pub interval: Option<String>,
@@ -42,12 +43,12 @@ pub struct DataRules {
     /// and else to `Manual`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejoin: Option<DataRejoin>,
-    /// For driver `Volumes`. `Live` (default): files are read while the application writes, so a database's copy may not open. `Paused`: the
+    /// For the claims. `Live` (default): files are read while the application writes, so a database's copy may not open. `Paused`: the
     /// fence sidecar stops the processes for a moment, and the copy has the files of that moment. `Snapshot`: each copy is read from a
-    /// `VolumeSnapshot` of the workload's only claim.
+    /// `VolumeSnapshot` of each claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<DataConsistency>,
-    /// For driver `Volumes`: the older copies that each follower keeps for `kubectl hanse rewind`.
+    /// The older copies of the claims that each follower keeps for `kubectl hanse rewind`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep: Option<DataKeep>,
 }

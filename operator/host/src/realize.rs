@@ -76,4 +76,4 @@ pub use metrics::RealizeMetrics;
 #[doc(hidden)]
 pub use objects::inventory::stored_permit;
 pub use run::run;
-pub use source::admission::with_fence;
+pub use source::admission::with_additions;

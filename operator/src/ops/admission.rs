@@ -1,4 +1,4 @@
-//! The admission webhook that gives the pods of a source their fences. Each operator of a member serves it.
+//! The admission webhook that gives the pods of a source their fences, and its database its role. Each operator of a member serves it.
 //!
 //! An operator makes a certificate at its start, and adds that certificate to the `caBundle` of the chart's
 //! `MutatingWebhookConfiguration`. So no private key is stored or shared.
@@ -17,7 +17,9 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use hanse_core::id::OwnerName;
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
-use k8s_openapi::{ByteString, api::admissionregistration::v1::MutatingWebhookConfiguration};
+use k8s_openapi::{
+    ByteString, api::admissionregistration::v1::MutatingWebhookConfiguration, jiff::Timestamp,
+};
 use kube::{Api, Client, api::Patch};
 use rustls::{ServerConfig, pki_types::PrivatePkcs8KeyDer};
 use serde_json::{Value, json};
@@ -31,7 +33,7 @@ use tracing::warn;
 
 use crate::{
     cluster::{Failures, bounded, merging},
-    realize::with_fence,
+    realize::with_additions,
 };
 
 const PORT: u16 = 7449;
@@ -187,21 +189,17 @@ impl AdmissionWebhook {
             .await?)
     }
 
-    /// It admits every pod. The hold's policy denies a pod of a source that has got no fence.
+    /// It admits every object. The hold's policy denies an object of a source that lacks its additions.
     async fn answer(&self, request: Request<Incoming>) -> Result<Response<Body>> {
         let body = to_bytes(Body::new(request.into_body()), MAX_REVIEW_BYTES).await?;
         let review: Value = serde_json::from_slice(&body)?;
         let request = &review["request"];
-        let namespace = request["namespace"]
-            .as_str()
-            .context("the review has no namespace")?;
         let own = (&self.owner, self.namespace.as_str());
         let mut response = json!({"uid": request["uid"], "allowed": true});
-        if let Some(pod) =
-            with_fence(&self.client, own, namespace, request["object"].clone()).await?
-        {
+        let now = Timestamp::now().as_second();
+        if let Some(object) = with_additions(&self.client, own, request, now).await? {
             let patch = ["/metadata", "/spec"]
-                .map(|path| json!({"op": "replace", "path": path, "value": pod.pointer(path)}));
+                .map(|path| json!({"op": "replace", "path": path, "value": object.pointer(path)}));
             response["patchType"] = json!("JSONPatch");
             response["patch"] = json!(STANDARD.encode(json!(patch).to_string()));
         }

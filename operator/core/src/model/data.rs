@@ -12,6 +12,7 @@ mod cloudnative_pg;
 mod decision;
 mod driver;
 mod guard;
+mod in_place;
 mod mover;
 mod plain;
 mod pod_patch;
@@ -35,6 +36,7 @@ pub use self::{
     decision::{Consents, DataDecision, Orders, Rewind},
     driver::{CustomKind, DATA_LABEL, Driver, Probe, Site},
     guard::{has_other_store, waits_for_a_node, with_running_guard},
+    in_place::{CLONED_ANNOTATION, DatabaseSetup, admitted_database},
     mover::{DATA_NODE_LABEL, is_mover, with_mover_beside},
     plain::{is_added_by_driver, plain_patch},
     pod_patch::with_running_database_fence,
@@ -45,13 +47,21 @@ pub use self::{
     snapshot::{SNAPSHOT_LABEL, Snapshot},
 };
 pub(crate) use self::{
-    decision::Choice, guard::Guard, mover::claim_names, quorum::Duty, sets::CLAIM_SIZES_ANNOTATION,
+    decision::Choice,
+    guard::Guard,
+    in_place::{make_portable, secrets_of},
+    mover::claim_names,
+    quorum::Duty,
+    sets::CLAIM_SIZES_ANNOTATION,
 };
 pub use crate::workload::TEMPLATE_CLAIM_ANNOTATION;
 use crate::{
     id::{Epoch, MemberName},
     workload::{DataDriver, ManifestId, is_default},
 };
+
+/// The label with which `CloudNativePG` marks the pods, the Jobs and the claims of a `Cluster`, with its name.
+pub const DATABASE_LABEL: &str = "cnpg.io/cluster";
 
 impl DataDriver {
     /// Its declaration.
@@ -263,6 +273,24 @@ impl CopyReport {
         Self {
             older: vec![saved],
             ..Self::default()
+        }
+    }
+
+    /// The report of a member with this database, and with the `volumes` beside it. The copy is only as good as its worse part.
+    #[must_use]
+    pub fn with_volumes(self, volumes: Self) -> Self {
+        Self {
+            as_of_ms: self.as_of_ms.min(volumes.as_of_ms),
+            is_current: self.is_current && volumes.is_current,
+            is_busy: self.is_current && self.problem.is_none() && volumes.is_busy,
+            problem: self.problem.or(volumes.problem),
+            // The position says whether a follower's database is complete.
+            complete_for: volumes.complete_for,
+            refuses_primary: volumes.refuses_primary,
+            awaits_owner: volumes.awaits_owner,
+            reaches_primary: volumes.reaches_primary,
+            older: volumes.older,
+            ..self
         }
     }
 

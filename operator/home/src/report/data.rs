@@ -7,7 +7,7 @@ use hanse_core::{
     level::Level,
     reason::Reason,
     slice::{HostStanding, OwnedWorkload, Slice, Unprotected},
-    workload::{Consistency, DataDriver, DataRules},
+    workload::{Consistency, DataRules},
 };
 use hanse_crds::{
     CopyState, CopyStatus, DataStatus, Exclusion, OlderCopy,
@@ -44,7 +44,9 @@ pub(super) fn status(
         primary: lineage.source.to_string(),
         epoch: count(lineage.epoch_under(lease.epoch()).0),
         consistency: match owned.spec.data.as_ref()?.consistency {
-            Consistency::Live => owned.spec.driver()?.consistency.to_owned(),
+            Consistency::Live if !owned.spec.copies_volumes() => {
+                owned.spec.driver()?.consistency.to_owned()
+            }
             method => format!("{method:?}"),
         },
         awaits_accept_loss: owned.diagnosis.cause.map(|it| it == Cause::LossNotAccepted),
@@ -243,7 +245,7 @@ fn with_current_copies(
         format!(
             "each acknowledged commit is in a follower; commits wait while no follower is connected, and these are current: {members}"
         )
-    } else if rules.driver == DataDriver::Volumes && rules.consistency == Consistency::Live {
+    } else if rules.copies_volumes() && rules.consistency == Consistency::Live {
         format!(
             "a copy is at most {most} s behind in {members}; it is Live, so the copy of a database may not open: {}",
             remedies::for_consistency(key, &owned.spec, rules)

@@ -18,6 +18,7 @@ fn accepts(key: &WorkloadKey, spec: &WorkloadSpec, rules: DataRules) -> bool {
     changed.placement.mode = Mode::Single;
     rules.complete(&mut changed.failover);
     changed.data = Some(rules.into());
+    changed.complete_interval();
     changed.check_draft(&key.namespace).is_ok()
 }
 

@@ -2,10 +2,12 @@
 //!
 //! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary takes no more writes. [`mover`] keeps
 //! each mover beside its application's pod. [`chores`] runs the two jobs that create objects of their own:
-//! [`snapshots`] for a mover, and [`saves`] for a database that rejoins. [`barrier`] keeps clients from a read-only database.
+//! [`snapshots`] for a mover, and [`saves`] for a database that rejoins. [`barrier`] keeps clients from a read-only database, and [`clones`]
+//! has a database cloned anew.
 
 mod barrier;
 mod chores;
+mod clones;
 mod demotion;
 mod mover;
 mod polls;
@@ -33,8 +35,8 @@ pub(super) struct Copies<'a> {
 }
 
 impl Copies<'_> {
-    /// Notes the copy to poll, and starts a new chore.
-    pub(super) fn learn(&self, key: &WorkloadKey, copy: Option<Target>, chore: Option<Chore>) {
+    /// Notes the parts of the copy to poll, and starts a new chore.
+    pub(super) fn learn(&self, key: &WorkloadKey, copy: Vec<Target>, chore: Option<Chore>) {
         self.stores.workloads.learn_copy(key, copy);
         if self.stores.workloads.learn_chore(key, chore) {
             self.chores.mark(key.clone());

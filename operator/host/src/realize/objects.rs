@@ -234,7 +234,11 @@ impl Objects {
         }
     }
 
-    async fn api(&self, id: &ObjectId, version: &str) -> Result<Api<DynamicObject>, CallError> {
+    pub(crate) async fn api(
+        &self,
+        id: &ObjectId,
+        version: &str,
+    ) -> Result<Api<DynamicObject>, CallError> {
         let kind = self.kind(&id.group_kind(), version).await?;
         Ok(self.of_kind(&kind, &id.namespace))
     }

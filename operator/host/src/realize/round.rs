@@ -177,7 +177,10 @@ impl Rounds<'_> {
         let tasks = tasks::of(&verified);
         let ordered = ordered_objects(&verified);
         let warnings = warnings::of(&verified, slice, &self.stores.cluster.member);
-        let (mut copy_target, chore) = (Target::of(&verified), Chore::of(&verified));
+        let (mut copy_targets, chore) = (Target::all(&verified), Chore::of(&verified));
+        if let Err(next) = Box::pin(self.discard_database(&verified)).await {
+            return next;
+        }
 
         let mut built = build(verified);
         let Ok(checked) = Box::pin(self.prerequisites.check(&mut built)).await else {
@@ -195,11 +198,12 @@ impl Rounds<'_> {
             return checked.next();
         }
         Box::pin(self.copies.place_movers(&mut built)).await;
-        if let Some(target) = &mut copy_target {
+        for target in &mut copy_targets {
             self.copies
                 .keep_barrier(&mut built, self.stores.live, target);
         }
-        let source = Box::pin(self.sources.prepare(&mut built)).await;
+        let awaits_promotion = copy_targets.iter().any(Target::awaits_promotion);
+        let source = Box::pin(self.sources.prepare(&mut built, awaits_promotion)).await;
         let orders = Orders::of(&built);
         let mut findings = Box::pin(self.host.apply(built)).await;
         let movers_due = Box::pin(self.copies.tell_movers(key, orders)).await;
@@ -207,7 +211,7 @@ impl Rounds<'_> {
         let is_source = source.is_some();
         let source_due = Box::pin(self.sources.finish(key, source, &mut findings)).await;
 
-        self.copies.learn(key, copy_target, chore);
+        self.copies.learn(key, copy_targets, chore);
         let names_due = self.resolve_host_names(key).await;
         let reporting = self.reporter.applied(key, placement, &findings, warnings);
         let report_due = reporting.await;
@@ -222,6 +226,21 @@ impl Rounds<'_> {
         }
         let due = source_due.or(report_due.or(stuck_due).sooner(names_due));
         due.sooner(movers_due).sooner(checked.next())
+    }
+
+    /// Deletes the instances of a database that is to be cloned anew. An error says when the round goes on.
+    async fn discard_database(&self, verified: &Verified<'_>) -> Result<(), Next> {
+        let (key, mut findings) = (verified.key(), Findings::default());
+        match self.copies.clone_anew(verified).await {
+            Ok(false) => return Ok(()),
+            Ok(true) => findings.waiting = Some("the deletion of its database's instances".into()),
+            Err(error) => findings.refuse("the clone of its database".to_owned(), &error),
+        }
+        self.copies.learn(key, Vec::new(), None);
+        self.reporter
+            .applied(key, verified.placement(), &findings, Vec::new())
+            .await;
+        Err(Next::After(2 * LOOK_AGAIN))
     }
 
     /// Resolves the targets of the workload's host names. No watch shows a new address in DNS, or that an ACME challenge has expired.

@@ -2,8 +2,10 @@
 //!
 //! Hanse only labels these objects, so that the watches and the gateway see them. It applies the objects of the data driver, and holds
 //! the pods of a `Single` while another member may run the workload. [`fences`] gives these pods their fences, through [`admission`].
+//! [`database`] gives a `Cluster` its role in the same way.
 
 pub(super) mod admission;
+mod database;
 mod fences;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -59,19 +61,25 @@ pub(super) struct Sources<'a> {
 pub(super) struct Prepared {
     observed: Observed,
     fencing: Option<Fencing>,
+    /// Whether its database has yet to take writes.
+    awaits_promotion: bool,
     /// The cause of a wait, or the error.
     pending: Result<Option<String>, CallError>,
 }
 
 impl Sources<'_> {
     /// Takes the objects of the source out of `built`. `None` in any other member.
-    pub(super) async fn prepare(&self, built: &mut Built<'_>) -> Option<Prepared> {
+    pub(super) async fn prepare(
+        &self,
+        built: &mut Built<'_>,
+        awaits_promotion: bool,
+    ) -> Option<Prepared> {
         let verified = &built.verified;
         let (key, spec) = (verified.key(), verified.spec());
         if !spec.has_source_in(&self.stores.cluster.member) || verified.is_guest() {
             return None;
         }
-        let namespace = verified.consent().namespace.clone();
+        let (namespace, database) = (verified.consent().namespace.clone(), database::setup(built));
         let ids: Vec<_> = spec
             .manifests
             .iter()
@@ -103,6 +111,7 @@ impl Sources<'_> {
             .map(|admission| Fencing::of(verified, admission));
         let observed = Observed {
             admission,
+            database,
             objects: versioned.collect(),
             runs: !verified.placement().prepared,
             hold: verified.is_single().then(|| Hold::of(spec)),
@@ -123,6 +132,7 @@ impl Sources<'_> {
         Some(Prepared {
             observed,
             fencing,
+            awaits_promotion,
             pending,
         })
     }
@@ -233,22 +243,13 @@ impl Sources<'_> {
         prepared: Option<Prepared>,
         findings: &mut Findings,
     ) -> Next {
-        let Some(Prepared {
-            observed,
-            fencing,
-            mut pending,
-        }) = prepared
-        else {
+        let Some(prepared) = prepared else {
             return Next::Done;
         };
-        if let Some(holder) = self
-            .holder(key, &observed)
-            .filter(|_| matches!(pending, Ok(None)))
-        {
-            pending = self
-                .run_pods(&holder, &observed, fencing.as_ref(), findings)
-                .await;
-        }
+        let pending = match (self.holder(key, &prepared.observed), &prepared.pending) {
+            (Some(holder), Ok(None)) => self.run_pods(&holder, &prepared, findings).await,
+            _ => prepared.pending,
+        };
         match pending {
             Ok(None) if findings.unprepared.is_none() => return Next::After(CHECK_EVERY),
             Ok(None) => return Next::After(fences::CHECK_EVERY),
@@ -262,21 +263,35 @@ impl Sources<'_> {
     async fn run_pods(
         &self,
         holder: &Holder<'_>,
-        observed: &Observed,
-        fencing: Option<&Fencing>,
+        prepared: &Prepared,
         findings: &mut Findings,
     ) -> Result<Option<String>, CallError> {
+        let (observed, fencing) = (&prepared.observed, prepared.fencing.as_ref());
         let are_movers_ready = findings.is_empty();
-        findings.unprepared = fences::require(holder, fencing, are_movers_ready).await?;
+        findings.unprepared = match fencing {
+            Some(fencing) => self.give_up_fences(holder, fencing).await?,
+            None => None,
+        };
+        if findings.unprepared.is_none() {
+            findings.unprepared = fences::require(holder, fencing, are_movers_ready).await?;
+        }
+        let is_prepared = findings.unprepared.is_none();
+        // A database that keeps its role keeps serving, so a refusal holds no pod.
+        if let Err(error) = self
+            .set_up_database(holder.key, observed, is_prepared)
+            .await
+        {
+            findings.refuse("the role of its database".to_owned(), &error);
+        }
         if !observed.runs || !self.stores.ledger.holds_lease() {
             return Ok(None);
         }
         // Only a guard keeps a pod from the volumes of a mover that has yet to learn its new role.
-        let is_prepared = findings.unprepared.is_none();
-        let pending = holder.open(are_movers_ready && is_prepared).await?;
+        let is_restored = are_movers_ready && is_prepared && !prepared.awaits_promotion;
+        let pending = holder.open(is_restored).await?;
         if let Some(fencing) = fencing.filter(|_| is_prepared && pending.is_none()) {
             findings.unprepared = self
-                .replace_unfenced(holder, fencing, are_movers_ready)
+                .replace_unfenced(holder, observed, fencing, are_movers_ready)
                 .await?;
         }
         Ok(pending)

@@ -35,7 +35,8 @@ pub(super) struct WorkloadState {
     /// The time at which a round first found an unready object with pods.
     pub(super) unready_since: Option<Instant>,
     exposure: Option<Box<Exposure>>,
-    pub(super) copy: Option<Box<Watched>>,
+    /// The part of its copy for each data driver, in the order of the drivers.
+    pub(super) copies: Vec<Watched>,
     chore: Option<Box<Progress>>,
     pub(super) unschedulable: Option<Unschedulable>,
     pub(super) told: Option<Told>,

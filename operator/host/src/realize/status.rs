@@ -80,7 +80,7 @@ impl Reporter<'_> {
     /// Reports a refusal, and the notice of a guest.
     pub(super) fn refused(&self, key: &WorkloadKey, placement: &AssignedPlacement, why: &str) {
         let inventories = self.stores.inventories;
-        self.stores.workloads.learn_copy(key, None);
+        self.stores.workloads.learn_copy(key, Vec::new());
         let stay = inventories
             .read(key, |inventory| inventory.stay)
             .unwrap_or_default();

@@ -121,7 +121,8 @@ impl OwnedWorkload {
     #[must_use]
     pub fn has_proven_primary(&self) -> bool {
         self.has_sound_primary()
-            && (self.spec.has_database() || self.source_copy().is_none_or(|copy| !copy.is_unproven))
+            && (!self.spec.copies_volumes() && self.spec.has_database()
+                || self.source_copy().is_none_or(|copy| !copy.is_unproven))
     }
 
     /// Whether `data.rejoin` replaces the data in this standby. Its files are saved first. A database with a quorum is not saved, so it
@@ -148,7 +149,7 @@ impl OwnedWorkload {
             && self.protection().is_ok();
         let loses_nothing =
             self.saves_databases() || quorum.is_some_and(|quorum| quorum.disposable.contains(name));
-        loses_nothing && (self.has_diverged(name) || has_missed_log)
+        loses_nothing && !self.awaits_owner(name) && (self.has_diverged(name) || has_missed_log)
     }
 
     fn saves_databases(&self) -> bool {
@@ -159,8 +160,9 @@ impl OwnedWorkload {
     /// Whether a member has the order to save its database, and has not reported the saved copy.
     fn is_saving(&self, name: &MemberName, host: &HostStanding) -> bool {
         let lineage = self.lineage.as_ref();
-        lineage.is_some_and(|lineage| lineage.consents.save.contains(name))
-            && self.spec.has_database()
+        lineage.is_some_and(|lineage| {
+            lineage.consents.save.contains(name) && lineage.diverged.contains(name)
+        }) && self.spec.has_database()
             && host.copy().is_none_or(|copy| copy.older.is_empty())
     }
 

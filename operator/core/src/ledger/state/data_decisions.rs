@@ -7,7 +7,7 @@ use crate::{
     data::{Choice, DataDecision, Lineage, Orders},
     id::{Epoch, MemberName, WorkloadKey},
     level::Level,
-    workload::{DataDriver, DataRules, Departure, WorkloadSpec},
+    workload::{DataRules, Departure, WorkloadSpec},
 };
 
 /// The time in which a choice may stop a running primary. The planner acts on it within a second, unless the chosen member has just
@@ -265,7 +265,8 @@ impl State {
         let Some(spec) = self.workloads.get(key).map(|row| &row.spec) else {
             return Ok(());
         };
-        let driven = spec.manifests.iter().find(|found| spec.is_driven(found));
+        // The database of a source keeps its Cluster.
+        let driven = spec.database().filter(|_| spec.source.is_none());
         if let Some(why) = driven.and_then(|cluster| cluster.retention(Departure::Moved)) {
             return invalid(format!(
                 "{member} must delete its Cluster, but {why}: remove that annotation first"
@@ -287,10 +288,11 @@ impl State {
         if let Some(lineage) = self.lineage_mut(key) {
             lineage.consents.adopt = None;
         }
-        let rules = self.data_rules(key);
-        let has_mover = rules.map(|rules| rules.driver) == Some(DataDriver::Volumes);
+        // A removal would delete a mover's files, and would not delete the database in a source.
+        let spec = self.workloads.get(key).map(|row| &row.spec);
+        let is_in_place = spec.is_some_and(|spec| spec.copies_volumes() || spec.source.is_some());
         let row = self.members.get(&member);
-        if !has_mover || row.is_some_and(|row| row.level < Level::SAFE_DATA) {
+        if !is_in_place || row.is_some_and(|row| row.level < Level::SAFE_DATA) {
             self.resync(index, key, member);
             return Ok(());
         }

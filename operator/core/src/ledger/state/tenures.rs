@@ -7,7 +7,7 @@ use crate::{
     id::{Epoch, MemberName, WorkloadKey},
     level::Level,
     tenure::{Lapse, Patience, Tenure, TenureOrders, Terms},
-    workload::DataDriver,
+    workload::DataRules,
 };
 
 impl State {
@@ -257,8 +257,7 @@ impl State {
 
     /// Whether gateways keep calling a lost host: it may still serve, or its mover may show that it lives.
     pub(crate) fn stays_reachable(&self, key: &WorkloadKey, member: &MemberName) -> bool {
-        let data = self.data_rules(key);
-        let has_mover = data.is_some_and(|rules| rules.driver == DataDriver::Volumes);
+        let has_mover = self.data_rules(key).is_some_and(DataRules::copies_volumes);
         self.may_still_host(key, member) && (has_mover || self.is_patient(key, member))
     }
 

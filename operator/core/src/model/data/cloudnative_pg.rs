@@ -1,5 +1,6 @@
 //! The driver `CloudNativePG`: the workload's `Cluster` is a replica cluster in each follower, and streams the log from the source.
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
@@ -8,9 +9,10 @@ use super::{
     pod_patch, routing,
 };
 use crate::{
-    id::WorkloadKey,
+    id::{PublicKey, WorkloadKey},
     json::Json,
-    workload::{Manifest, STOP_ANNOTATION, WorkloadSpec, fence_container},
+    model::fields::text,
+    workload::{FenceImage, Manifest, STOP_ANNOTATION, WorkloadSpec, fence_container},
 };
 
 pub(super) static DRIVER: Driver = Driver {
@@ -44,6 +46,8 @@ pub(super) static DRIVER: Driver = Driver {
     },
     consistency: "Transactional",
 };
+
+pub(super) const SKIP_ARCHIVING: &str = "cnpg.io/skipWalArchiving";
 
 /// The user of the official images.
 pub(super) const POSTGRES_USER: u64 = 26;
@@ -127,7 +131,8 @@ fn check(spec: &WorkloadSpec) -> Result<(), String> {
     {
         return Err(format!("with `commit: Quorum` needs {cluster} {remedy}"));
     }
-    match spec.manifests.iter().find(|it| it.has_claims()) {
+    let mut uncopied = spec.manifests.iter().filter(|_| !spec.copies_volumes());
+    match uncopied.find(|it| it.has_claims()) {
         Some(other) => Err(format!(
             "with driver 'CloudNativePG' does not copy the claims of {other}: move it to a workload with driver 'Volumes'"
         )),
@@ -157,22 +162,63 @@ fn weakens_quorum(cluster: &Json) -> Option<&'static str> {
 fn endpoint(spec: &WorkloadSpec, _: &WorkloadKey) -> (String, Value) {
     let name = clusters(spec).next().map_or("", |it| &it.name);
     let labels = json!({"cnpg.io/cluster": name, "cnpg.io/instanceRole": "primary"});
-    (format!("{name}-primary"), labels)
+    (primary_service(name), labels)
+}
+
+fn primary_service(cluster: &str) -> String {
+    format!("{cluster}-primary")
+}
+
+/// The inputs for the additions to a `Cluster`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Setup {
+    pub(super) workload: WorkloadKey,
+    role: Role,
+    image: String,
+    ask: String,
+    /// The key that answers the fence.
+    member: PublicKey,
+    grace: u32,
+}
+
+impl Setup {
+    pub(super) fn of(site: &Site<'_>) -> Self {
+        Self {
+            workload: site.key.clone(),
+            role: site.role,
+            image: site.image.image.clone(),
+            ask: site.image.ask.clone(),
+            member: site.fence_key,
+            grace: site.spec.grace_seconds(),
+        }
+    }
 }
 
 fn patch(manifest: &Manifest, cluster: &mut Value, site: &Site<'_>) {
     if !site.spec.is_driven(manifest) {
         return;
     }
-    annotate(cluster, site);
-    let (secret, user) = (object_name(site.key), DRIVER.user);
+    set_up(cluster, &Setup::of(site));
+    if site.spec.suspend {
+        cluster["metadata"]["annotations"]["cnpg.io/hibernation"] = json!("on");
+    }
+}
+
+pub(super) fn set_up(cluster: &mut Value, setup: &Setup) {
+    annotate(cluster, setup);
+    let (secret, user) = (object_name(&setup.workload), DRIVER.user);
+    let host = primary_service(text(cluster, "/metadata/name"));
     let spec = object_at(cluster, &["spec"]);
     let role = json!({"name": user, "login": true, "replication": true, "passwordSecret": {"name": secret}});
     prepend(object_at(spec, &["managed"]), "roles", role);
     let rule = format!("hostssl replication {user} all scram-sha-256");
     prepend(object_at(spec, &["postgresql"]), "pg_hba", json!(rule));
-    prepend(spec, "externalClusters", external_cluster(FIRST_COPY, site));
-    prepend(spec, "externalClusters", source(site));
+    prepend(
+        spec,
+        "externalClusters",
+        external_cluster(FIRST_COPY, &host, setup),
+    );
+    prepend(spec, "externalClusters", source(&host, setup));
     let is_monitored = !spec["monitoring"].is_null();
     let monitoring = object_at(spec, &["monitoring"]);
     if !is_monitored {
@@ -182,25 +228,24 @@ fn patch(manifest: &Manifest, cluster: &mut Value, site: &Site<'_>) {
     monitoring["metricsQueriesTTL"] = json!("0s");
     let queries = json!({"name": secret, "key": "queries"});
     prepend(monitoring, "customQueriesConfigMap", queries);
-    let is_replica = matches!(site.role, Role::Source | Role::Follower { .. });
+    let is_replica = matches!(setup.role, Role::Source | Role::Follower { .. });
     spec["replica"] = json!({"enabled": is_replica, "source": SOURCE});
-    if matches!(site.role, Role::Follower { .. }) {
+    if matches!(setup.role, Role::Follower { .. }) {
         spec["bootstrap"] = first_copy(&spec["bootstrap"]);
     } else if spec["bootstrap"].is_null() {
         // The webhook's default would belong to no field manager, and stay beside a follower's method.
         spec["bootstrap"] = json!({"initdb": {}});
     }
-    if site.role == Role::Source {
+    if setup.role == Role::Source {
         routing::close(spec);
     }
     shorten_waits(spec);
-    certify_endpoint(spec, site);
+    certify_endpoint(spec, &host);
 }
 
 /// Adds the name of the Service that leads to the primary to the server's certificate, unless the author brings that certificate.
-fn certify_endpoint(spec: &mut Value, site: &Site<'_>) {
+fn certify_endpoint(spec: &mut Value, name: &str) {
     let certificates = object_at(spec, &["certificates"]);
-    let (name, _) = endpoint(site.spec, site.key);
     let mut written = certificates["serverAltDNSNames"]
         .as_array()
         .into_iter()
@@ -241,19 +286,18 @@ fn obey_quorum(spec: &mut Value, quorum: &QuorumOrders) {
 }
 
 /// Only a handover streams from a replica. Otherwise a former primary could reach itself through the Service, and seem current for ever.
-fn source(site: &Site<'_>) -> Value {
-    let mut source = external_cluster(SOURCE, site);
-    source["connectionParameters"]["target_session_attrs"] = match site.role {
+fn source(host: &str, setup: &Setup) -> Value {
+    let mut source = external_cluster(SOURCE, host, setup);
+    source["connectionParameters"]["target_session_attrs"] = match setup.role {
         Role::Follower { handover: Some(_) } => json!("any"),
         _ => json!("primary"),
     };
     source
 }
 
-fn external_cluster(name: &str, site: &Site<'_>) -> Value {
-    let (host, _) = endpoint(site.spec, site.key);
+fn external_cluster(name: &str, host: &str, setup: &Setup) -> Value {
     json!({
-        "name": name, "password": {"name": object_name(site.key), "key": "password"},
+        "name": name, "password": {"name": object_name(&setup.workload), "key": "password"},
         "connectionParameters": {"host": host, "user": DRIVER.user, "dbname": "postgres", "sslmode": "require", "connect_timeout": "3"},
     })
 }
@@ -291,13 +335,17 @@ fn shorten_waits(spec: &mut Value) {
 }
 
 /// Adds the fence to the operator's pods, after the author's own patch. The fence alone stops them.
-fn annotate(cluster: &mut Value, site: &Site<'_>) {
+fn annotate(cluster: &mut Value, setup: &Setup) {
     let user = cluster["spec"]["postgresUID"].as_u64();
+    let image = FenceImage {
+        image: setup.image.clone(),
+        ask: setup.ask.clone(),
+    };
     let fence = fence_container(
-        site.image,
-        &site.fence_key,
-        site.key,
-        site.spec.grace_seconds(),
+        &image,
+        &setup.member,
+        &setup.workload,
+        setup.grace,
         user.unwrap_or(POSTGRES_USER),
     );
     let has_archive =
@@ -307,10 +355,7 @@ fn annotate(cluster: &mut Value, site: &Site<'_>) {
     annotations[STOP_ANNOTATION] = json!("None");
     if !has_archive {
         // With archiving on, a promoted instance restarts once.
-        annotations["cnpg.io/skipWalArchiving"] = json!("enabled");
-    }
-    if site.spec.suspend {
-        annotations["cnpg.io/hibernation"] = json!("on");
+        annotations[SKIP_ARCHIVING] = json!("enabled");
     }
 }
 

@@ -133,50 +133,55 @@ impl WorkloadSpec {
 
     /// The kinds of the objects that its data driver adds.
     pub(crate) fn data_kinds(&self) -> impl Iterator<Item = GroupKind> {
-        let kinds = self.driver().into_iter().flat_map(|driver| {
-            [("", "Secret"), ("", "Service")]
-                .iter()
-                .chain(driver.added_kinds)
-        });
-        let of_settings: &[_] = match &self.data {
-            Some(rules) if rules.consistency == Consistency::Snapshot => &[SNAPSHOT_KIND],
-            Some(rules) if rules.saves_databases() => &[("batch", "Job"), ("", CLAIM)],
-            Some(_) | None => &[],
-        };
-        kinds.chain(of_settings).map(|(group, kind)| GroupKind {
-            group: (*group).to_owned(),
-            kind: (*kind).to_owned(),
+        let mut kinds = Vec::new();
+        if let Some(rules) = &self.data {
+            kinds.extend([("", "Secret"), ("", "Service")]);
+            for driver in rules.drivers() {
+                kinds.extend(driver.declaration().added_kinds);
+            }
+            if rules.consistency == Consistency::Snapshot {
+                kinds.push(SNAPSHOT_KIND);
+            }
+            if rules.saves_databases() {
+                kinds.extend([("batch", "Job"), ("", CLAIM)]);
+            }
+        }
+        kinds.into_iter().map(|(group, kind)| GroupKind {
+            group: group.to_owned(),
+            kind: kind.to_owned(),
         })
     }
 
-    /// The name of each Service that leads to the source of its data, and the labels of the pod behind that Service.
-    #[must_use]
-    pub fn data_endpoints(&self, key: &WorkloadKey) -> Vec<(String, Value)> {
-        match self.data.as_ref().map(|data| data.driver) {
-            Some(DataDriver::Volumes) if self.is_whole() => {
-                let sets = self.volume_sets();
-                sets.iter().map(|set| set.endpoint(key)).collect()
-            }
-            Some(driver) => vec![(driver.declaration().endpoint)(self, key)],
-            None => Vec::new(),
-        }
+    /// Its data driver, and then the driver for the claims beside a database.
+    pub fn data_drivers(&self) -> impl Iterator<Item = DataDriver> {
+        self.data.iter().flat_map(|rules| rules.drivers())
     }
 
-    /// The same Services, each with its shape.
+    /// The name of each Service that leads to the source of a driver's data, and the labels of the pod behind that Service.
+    #[must_use]
+    pub fn data_endpoints(&self, driver: DataDriver, key: &WorkloadKey) -> Vec<(String, Value)> {
+        if driver == DataDriver::Volumes && self.is_whole() {
+            let sets = self.volume_sets();
+            return sets.iter().map(|set| set.endpoint(key)).collect();
+        }
+        vec![(driver.declaration().endpoint)(self, key)]
+    }
+
+    /// The Services of all its drivers, each with its shape.
     pub(crate) fn source_services(&self, key: &WorkloadKey) -> Vec<(String, ServiceShape)> {
-        let ports = Vec::from_iter(self.driver().map(|driver| ServicePort {
-            name: String::new(),
-            port: driver.port,
-            target_port: None,
-        }));
-        let with_shape = |(name, selector): (String, Value)| {
-            let (selector, ports) = (selector.into(), ports.clone());
-            (name, ServiceShape { selector, ports })
-        };
-        self.data_endpoints(key)
-            .into_iter()
-            .map(with_shape)
-            .collect()
+        let mut services = Vec::new();
+        for driver in self.data_drivers() {
+            for (name, selector) in self.data_endpoints(driver, key) {
+                let ports = vec![ServicePort {
+                    name: String::new(),
+                    port: driver.declaration().port,
+                    target_port: None,
+                }];
+                let selector = selector.into();
+                services.push((name, ServiceShape { selector, ports }));
+            }
+        }
+        services
     }
 
     /// The author's health rules, then the rule of the data driver.
@@ -206,24 +211,28 @@ impl Site<'_> {
         orders: &Orders,
     ) -> Result<(Vec<Manifest>, Vec<Manifest>), SpecError> {
         let obey = |mut object: Value| {
-            if let Some(data) = &self.spec.data {
-                data.driver.obey(&mut object, self, orders);
+            for driver in self.spec.data_drivers() {
+                driver.obey(&mut object, self, orders);
             }
             Manifest::try_from(object)
         };
         let patched = self.spec.manifests.iter().map(|manifest| {
             let mut object = Value::from(manifest.object());
-            (driver.patch)(manifest, &mut object, self);
+            for driver in self.spec.data_drivers() {
+                (driver.declaration().patch)(manifest, &mut object, self);
+            }
             obey(object)
         });
         let mut added = vec![self.secret(driver)];
-        for (name, selector) in self.spec.data_endpoints(self.key) {
-            added.push(self.service(driver, &name, selector));
+        for driver in self.spec.data_drivers() {
+            for (name, selector) in self.spec.data_endpoints(driver, self.key) {
+                added.push(self.service(driver.declaration(), &name, selector));
+            }
+            added.extend((driver.declaration().add)(self));
         }
-        let added = added.into_iter().chain((driver.add)(self));
         Ok((
             patched.collect::<Result<_, _>>()?,
-            added.map(obey).collect::<Result<_, _>>()?,
+            added.into_iter().map(obey).collect::<Result<_, _>>()?,
         ))
     }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    cloudnative_pg::{DRIVER, FIRST_COPY, SOURCE},
+    cloudnative_pg::{DRIVER, FIRST_COPY, SKIP_ARCHIVING, SOURCE},
     driver::{DATA_LABEL, object_name},
     mover::{DATA_NODE_LABEL, PREFERRED, REQUIRED, beside},
     pod_patch::{self, POD_PATCH},
@@ -71,7 +71,12 @@ fn plain_template(pod: &Value, workload: &WorkloadKey) -> Option<Value> {
 }
 
 fn plain_database(cluster: &Value, workload: &WorkloadKey) -> Option<Value> {
-    let (own_patch, _) = pod_patch::split(cluster)?;
+    pod_patch::split(cluster).map(|_| database_patch(cluster, workload))
+}
+
+/// The patch for a `Cluster` that has any part of the driver's additions.
+pub(super) fn database_patch(cluster: &Value, workload: &WorkloadKey) -> Value {
+    let own_patch = pod_patch::own_operations(cluster);
     let own_patch = (!own_patch.is_empty()).then(|| json!(own_patch).to_string());
     let (spec, added) = (&cluster["spec"], object_name(workload));
     let mut patch = json!({
@@ -85,15 +90,22 @@ fn plain_database(cluster: &Value, workload: &WorkloadKey) -> Option<Value> {
         },
     });
     if spec["backup"].is_null() && spec["plugins"].is_null() {
-        patch["metadata"]["annotations"]["cnpg.io/skipWalArchiving"] = Value::Null;
+        patch["metadata"]["annotations"][SKIP_ARCHIVING] = Value::Null;
     }
     let copy = &spec["bootstrap"]["pg_basebackup"];
     if copy["source"] == FIRST_COPY {
         let login =
             json!({"database": copy["database"], "owner": copy["owner"], "secret": copy["secret"]});
-        patch["spec"]["bootstrap"] = json!({"pg_basebackup": null, "initdb": login});
+        patch["spec"]["bootstrap"] = json!({"pg_basebackup": null});
+        // A tool's write may have brought the author's method back.
+        if spec["bootstrap"]
+            .as_object()
+            .is_some_and(|methods| methods.len() == 1)
+        {
+            patch["spec"]["bootstrap"]["initdb"] = login;
+        }
     }
-    Some(patch)
+    patch
 }
 
 fn plain_settings(settings: &Value) -> Value {

@@ -29,6 +29,11 @@ pub(super) fn add_fence(cluster: &mut Value, fence: &Value) {
         json!(json!(operations).to_string());
 }
 
+/// The author's operations.
+pub(super) fn own_operations(cluster: &Value) -> Vec<Value> {
+    split(cluster).map_or_else(|| operations(cluster), |(own, _)| own)
+}
+
 /// The author's operations and the fence; `None` without a fence.
 pub(super) fn split(cluster: &Value) -> Option<(Vec<Value>, Value)> {
     match &operations(cluster)[..] {

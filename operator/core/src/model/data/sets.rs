@@ -13,7 +13,7 @@ use crate::{
     capacity::thousandths,
     id::WorkloadKey,
     json::Json,
-    workload::{Consistency, DataDriver, Manifest, Runs, WorkloadSpec, fence_users, references},
+    workload::{Consistency, Manifest, Runs, WorkloadSpec, fence_users, references},
 };
 
 /// Annotation on a `StatefulSet`: the size of each claim that has outgrown its template, as a JSON object by the claim's name.
@@ -250,10 +250,6 @@ impl WorkloadSpec {
         }]
     }
 
-    fn copies_volumes(&self) -> bool {
-        self.data.as_ref().map(|data| data.driver) == Some(DataDriver::Volumes)
-    }
-
     /// Whether its copied claims may be on several nodes.
     pub(crate) fn has_several_volume_sets(&self) -> bool {
         self.copies_volumes() && self.separate_sets().len() > 1
@@ -267,6 +263,17 @@ impl WorkloadSpec {
 
     pub(crate) fn needs_root_mover(&self) -> bool {
         self.copies_volumes() && self.volume_sets().iter().any(|set| set.user() == 0)
+    }
+
+    /// The first object whose pods mount a claim and name no `SELinux` level, which their mover would inherit.
+    #[must_use]
+    pub fn lacks_selinux_level(&self) -> Option<&Manifest> {
+        let has_level =
+            |holder: &Json| !holder["securityContext"]["seLinuxOptions"]["level"].is_null();
+        let mut mountings = self.mountings().into_iter();
+        let lacking =
+            mountings.find(|it| !has_level(it.pod) && !it.pod["containers"].parts().any(has_level));
+        lacking.map(|mounting| mounting.manifest)
     }
 
     /// The claims that pods on several nodes share, and that are therefore copied file by file.

@@ -1,3 +1,4 @@
+mod in_place;
 mod leaving;
 mod sets;
 mod settings;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::selection::claims_of_set;
 use crate::{
-    data::{DATA_LABEL, claim_names},
+    data::{DATA_LABEL, DATABASE_LABEL, claim_names},
     id::WorkloadKey,
     workload::{WorkloadSpec, references},
 };
@@ -38,6 +38,9 @@ pub struct Hold {
         skip_serializing_if = "BTreeSet::is_empty"
     )]
     cron_jobs: BTreeSet<String>,
+    /// The `Cluster` whose pods are not held, because they follow the primary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    database: Option<String>,
 }
 
 impl Hold {
@@ -68,10 +71,16 @@ impl Hold {
             claims.extend(mounted.map(|id| id.name));
             claims.extend(claims_of_set(&object).map(|(name, _)| name));
         }
+        let database = spec.database().map(|cluster| cluster.name.clone());
+        if selectors.is_empty() && database.is_some() {
+            // A dry run can only tell a closed hold from an open hold by a selector.
+            selectors.insert([(format!("{HOLD_LABEL}-test"), "true".to_owned())].into());
+        }
         Self {
             selectors,
             claims,
             cron_jobs,
+            database,
         }
     }
 
@@ -95,6 +104,9 @@ impl Hold {
         map["data"]["claims"] = json!(self.claims.iter().cloned().collect::<Vec<_>>().join(","));
         map["data"]["cronJobs"] =
             json!(self.cron_jobs.iter().cloned().collect::<Vec<_>>().join(","));
+        if let Some(name) = &self.database {
+            map["data"]["database"] = json!(name);
+        }
         map
     }
 
@@ -146,6 +158,10 @@ impl Hold {
                 .all(|(label, value)| labels[label] == *value)
         };
         labels[DATA_LABEL].is_null()
+            && self
+                .database
+                .as_ref()
+                .is_none_or(|name| labels[DATABASE_LABEL] != *name)
             && (self.selectors.iter().any(matches)
                 || self.is_mounted_by(pod)
                 || labels[JOB_LABEL]

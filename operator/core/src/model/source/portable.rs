@@ -3,8 +3,10 @@
 use serde_json::Value;
 
 use crate::{
+    data::make_portable,
     exported::{leave_out, remove_empty},
     model::fields::items,
+    workload::GroupKind,
 };
 
 /// The labels that a host adds to the objects of a source.
@@ -38,6 +40,9 @@ const STATUS_ANNOTATIONS: [&str; 8] = [
 
 pub(super) fn manifest_of(live: &Value) -> Value {
     let mut manifest = live.clone();
+    if GroupKind::of(live).is_database() {
+        make_portable(&mut manifest);
+    }
     leave_out(&mut manifest);
     if let Some(spec) = manifest.get_mut("spec").and_then(Value::as_object_mut) {
         for field in DEFAULTED_FIELDS {

@@ -20,7 +20,8 @@ pub const REQUIRES_ANNOTATION: &str = "hanse.dev/requires";
 pub const ALIASES_ANNOTATION: &str = "hanse.dev/aliases";
 
 /// Each field that names a class, with the group and the kind of that class.
-const CLASS_FIELDS: [(&str, &str, &str); 4] = [
+const CLASS_FIELDS: [(&str, &str, &str); 5] = [
+    ("storageClass", "storage.k8s.io", "StorageClass"),
     ("storageClassName", "storage.k8s.io", "StorageClass"),
     ("ingressClassName", "networking.k8s.io", "IngressClass"),
     ("priorityClassName", "scheduling.k8s.io", "PriorityClass"),

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{REQUIRES_ANNOTATION, portable::manifest_of};
 use crate::{
     capacity::thousandths,
-    data::CLAIM_SIZES_ANNOTATION,
+    data::{CLAIM_SIZES_ANNOTATION, secrets_of},
     exported::{claim_stems, is_claim_of, maker},
     health::{self, Health},
     isolation::APPLIER,
@@ -53,6 +53,8 @@ pub struct Selection {
     outside: BTreeSet<ManifestId>,
     /// The cluster-scoped objects of the release.
     required: BTreeSet<ManifestId>,
+    /// The `Cluster` that the data driver copies.
+    database: Option<ManifestId>,
 }
 
 /// A selection as a workload has it.
@@ -144,8 +146,12 @@ impl Source {
             || !annotations["hanse.dev/workload"].is_null()
             || !metadata["labels"]["hanse.dev/snapshot"].is_null()
             || metadata["name"] == APPLIER;
+        // `CloudNativePG` copies its default queries into the namespace in each cluster.
+        let is_of_operator =
+            !annotations["cnpg.io/operatorVersion"].is_null() && object["kind"] == "ConfigMap";
         self.helm_release.as_ref().is_none_or(is_released)
             && !is_of_hanse
+            && !is_of_operator
             && annotations["helm.sh/hook"].is_null()
             && metadata["deletionTimestamp"].is_null()
             && maker(object).is_none()
@@ -186,11 +192,27 @@ impl Selection {
         self.required.insert(id_of(object));
     }
 
+    /// Leaves a `Cluster` of `CloudNativePG` to the data driver: the `Cluster` among the `captured` manifests, or else the first by name.
+    pub fn take_database(&mut self, captured: &[Value]) {
+        let ids = self.objects.iter().map(id_of);
+        let databases = ids.filter(|id| id.group_kind.is_database());
+        self.database = databases.min_by_key(|id| {
+            let is_new = captured.iter().all(|manifest| id_of(manifest) != *id);
+            (is_new, id.clone())
+        });
+    }
+
+    fn is_database(&self, object: &Value) -> bool {
+        self.database.as_ref() == Some(&id_of(object))
+    }
+
     /// Takes out the custom objects among the `owners` of [`OWNED_KINDS`], by UID, and returns them. Hanse can neither stop their pods
     /// nor copy their claims.
     pub fn leave_owners_behind(&mut self, owners: &BTreeSet<String>) -> Vec<Value> {
         let is_left = |object: &mut Value| {
-            GroupKind::of(object).is_custom() && owners.contains(text(object, "/metadata/uid"))
+            GroupKind::of(object).is_custom()
+                && owners.contains(text(object, "/metadata/uid"))
+                && self.database != Some(id_of(object))
         };
         self.objects.extract_if(.., is_left).collect()
     }
@@ -211,6 +233,13 @@ impl Selection {
             let holder = json!([object["spec"], {"imagePullSecrets": object["imagePullSecrets"]}]);
             named.extend(references(&Json::from(holder)));
             named.extend(claims_of_set(object).map(|(name, _)| claim_id(name)));
+            if self.is_database(object) {
+                named.extend(
+                    secrets_of(object)
+                        .into_iter()
+                        .map(|name| core_id("Secret", name)),
+                );
+            }
         }
         named.retain(|id| {
             KINDS.iter().any(|(_, _, kind)| id.group_kind.kind == *kind)
@@ -223,12 +252,22 @@ impl Selection {
     /// Whether any object has pods.
     #[must_use]
     pub fn runs(&self) -> bool {
-        self.objects.iter().any(has_pods)
+        self.database.is_some() || self.objects.iter().any(has_pods)
     }
 
     /// The first object with pods that is not ready, in words.
     #[must_use]
     pub fn unready(&self) -> Option<String> {
+        if let Some(cluster) = self.objects.iter().find(|object| self.is_database(object))
+            && !items(cluster, "/status/conditions")
+                .any(|it| it["type"] == "Ready" && it["status"] == "True")
+        {
+            return Some(format!(
+                "{} is not ready: {}",
+                id_of(cluster),
+                text(cluster, "/status/phase")
+            ));
+        }
         let mut running = self.objects.iter().filter(|object| has_pods(object));
         running.find_map(|object| match health::assess(object) {
             Health::Ready => None,
@@ -251,6 +290,7 @@ impl Selection {
             let id = id_of(live);
             // The operator has left out the custom objects that own pods or claims.
             if id.group_kind.stop().is_none()
+                && !self.is_database(live)
                 && live["metadata"]["annotations"][STOP_ANNOTATION].is_null()
             {
                 annotate(STOP_ANNOTATION, "None".to_owned());
@@ -264,7 +304,7 @@ impl Selection {
             if !sizes.is_empty() {
                 annotate(CLAIM_SIZES_ANNOTATION, json!(sizes).to_string());
             }
-            if has_pods(live) && !required.is_empty() {
+            if (has_pods(live) || self.is_database(live)) && !required.is_empty() {
                 annotate(REQUIRES_ANNOTATION, std::mem::take(&mut required).join(","));
             }
             manifests.push(manifest);
@@ -362,7 +402,11 @@ impl Selection {
 }
 
 fn claim_id(name: String) -> ManifestId {
-    let (group, kind) = (String::new(), "PersistentVolumeClaim".to_owned());
+    core_id("PersistentVolumeClaim", name)
+}
+
+fn core_id(kind: &str, name: String) -> ManifestId {
+    let (group, kind) = (String::new(), kind.to_owned());
     ManifestId {
         group_kind: GroupKind { group, kind },
         name,

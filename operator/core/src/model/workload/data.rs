@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Failover, FencedBy, Manifest, Mode, SpecError, WorkloadSpec, is_default};
+use super::{Failover, FencedBy, GroupKind, Manifest, Mode, SpecError, WorkloadSpec, is_default};
 use crate::id::{Epoch, MemberName};
 
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(1);
@@ -120,10 +120,26 @@ impl DataRules {
     /// The time between two copies; zero for a stream.
     #[must_use]
     pub fn interval(&self) -> Duration {
-        match self.driver {
-            DataDriver::Volumes => parsed(self.interval.as_deref()).unwrap_or(DEFAULT_INTERVAL),
-            DataDriver::CloudNativePG => Duration::ZERO,
+        if !self.copies_volumes() {
+            return Duration::ZERO;
         }
+        parsed(self.interval.as_deref()).unwrap_or(DEFAULT_INTERVAL)
+    }
+
+    /// Whether movers copy the claims. Beside a database, they do so if the rules have an `interval`.
+    #[must_use]
+    pub fn copies_volumes(&self) -> bool {
+        self.driver == DataDriver::Volumes || self.interval.is_some()
+    }
+
+    /// The driver, and then the driver for the claims beside a database.
+    pub(crate) fn drivers(&self) -> impl Iterator<Item = DataDriver> {
+        let beside = self.has_volumes_beside_database();
+        std::iter::once(self.driver).chain(beside.then_some(DataDriver::Volumes))
+    }
+
+    pub(crate) fn has_volumes_beside_database(&self) -> bool {
+        self.driver != DataDriver::Volumes && self.copies_volumes()
     }
 
     /// The largest lag at which a copy is promoted without a user's consent.
@@ -168,24 +184,25 @@ impl DataRules {
 
     /// The field that its driver does not support, with the values that it does support.
     fn unsupported(&self) -> Option<(&'static str, &'static str)> {
-        match self.driver {
-            DataDriver::Volumes if self.has_quorum() => Some((
+        match self.copies_volumes() {
+            true if self.has_quorum() => Some((
                 "data.commit",
                 "'Local': volumes are copied at an interval, and only a database can wait for a follower",
             )),
-            DataDriver::CloudNativePG if self.consistency != Consistency::Live => Some((
+            false if self.consistency != Consistency::Live => Some((
                 "data.consistency",
                 "absent: each copy of this driver is consistent",
             )),
-            DataDriver::CloudNativePG if !is_default(&self.keep) => Some((
+            false if !is_default(&self.keep) => Some((
                 "data.keep",
                 "absent: use the `backup` of the Cluster for older states of a database",
             )),
-            DataDriver::Volumes | DataDriver::CloudNativePG => None,
+            true | false => None,
         }
     }
 
-    fn check(&self) -> Result<(), SpecError> {
+    /// `has_claims` is false below level 5, where a database has no claims beside it.
+    fn check(&self, has_claims: bool) -> Result<(), SpecError> {
         let out_of_range = |field, expected| Err(SpecError::OutOfRange { field, expected });
         for (field, text) in [
             ("data.interval", self.interval.as_deref()),
@@ -195,7 +212,7 @@ impl DataRules {
                 return out_of_range(field, "from 1s to 168h");
             }
         }
-        if self.interval.is_some() && self.driver != DataDriver::Volumes {
+        if self.has_volumes_beside_database() && !has_claims {
             return out_of_range("data.interval", "absent: this driver copies continuously");
         }
         if self.max_loss() < self.interval() + DETECTION {
@@ -222,6 +239,14 @@ impl DataRules {
     }
 }
 
+impl GroupKind {
+    /// Whether it is the `Cluster` of `CloudNativePG`.
+    #[must_use]
+    pub fn is_database(&self) -> bool {
+        self.is("postgresql.cnpg.io", "Cluster")
+    }
+}
+
 /// A duration such as `90s`, from one second to a week.
 pub(super) fn parsed(text: Option<&str>) -> Option<Duration> {
     let text = text?;
@@ -241,7 +266,7 @@ impl WorkloadSpec {
         let Some(data) = &self.data else {
             return Ok(());
         };
-        data.check()?;
+        data.check(self.is_whole() && self.has_claims())?;
         if self.placement.mode != Mode::Single {
             return Err(SpecError::Data(
                 "needs `placement.mode: Single`: data has one writer".to_owned(),
@@ -262,7 +287,31 @@ impl WorkloadSpec {
                 "with `consistency: Paused` needs `failover.fencing: Sidecar`: the fence pauses the processes".to_owned(),
             ));
         }
-        (data.driver.declaration().check)(self).map_err(SpecError::Data)
+        data.drivers()
+            .try_for_each(|driver| (driver.declaration().check)(self))
+            .map_err(SpecError::Data)
+    }
+
+    /// Gives the claims beside a database the default `interval`.
+    pub fn complete_interval(&mut self) {
+        let has_claims = self.has_claims();
+        if let Some(data) = self.data.as_mut().filter(|data| !data.copies_volumes()) {
+            data.interval = has_claims.then(|| format!("{}s", DEFAULT_INTERVAL.as_secs()));
+        }
+    }
+
+    /// Whether movers copy its claims.
+    #[must_use]
+    pub fn copies_volumes(&self) -> bool {
+        self.data.as_deref().is_some_and(DataRules::copies_volumes)
+    }
+
+    /// The `Cluster` that its data driver copies.
+    #[must_use]
+    pub fn database(&self) -> Option<&Manifest> {
+        self.manifests
+            .iter()
+            .find(|manifest| self.is_driven(manifest))
     }
 
     /// Whether the fences stop its processes for each copy of its volumes.

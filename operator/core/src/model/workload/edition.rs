@@ -65,6 +65,7 @@ impl WorkloadSpec {
         self.has_several_pods()
             || self.source.is_some() && self.has_fences()
             || self.snapshots_several_claims()
+            || self.has_database() && self.copies_volumes()
     }
 
     /// Whether it is a `Single` that asks for several replicas of an object. Earlier editions accept the limits of KEDA, and ignore them.

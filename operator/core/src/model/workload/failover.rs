@@ -148,9 +148,7 @@ impl WorkloadSpec {
     #[must_use]
     pub fn uncopied_database(&self) -> Option<&Manifest> {
         let mut manifests = self.manifests.iter();
-        manifests.find(|manifest| {
-            manifest.group_kind().is("postgresql.cnpg.io", "Cluster") && !self.is_driven(manifest)
-        })
+        manifests.find(|manifest| manifest.group_kind().is_database() && !self.is_driven(manifest))
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{DataDriver, Manifest, Mode, OnDisconnect, SpecError, WorkloadSpec};
+use super::{Manifest, Mode, OnDisconnect, SpecError, WorkloadSpec};
 use crate::id::MemberName;
 
 /// The label by which a cluster's administrator lets workloads take over the applications of a namespace, with the value `allowed`.
@@ -38,7 +38,8 @@ impl WorkloadSpec {
         if self.source.is_none() {
             return Ok(());
         }
-        let has_volumes = self.data.as_ref().map(|data| data.driver) == Some(DataDriver::Volumes);
+        let is_copied =
+            self.copies_volumes() && !self.has_database() || self.data.is_some() && self.is_whole();
         let stops_pods = self.suspend || self.failover.on_disconnect != OnDisconnect::KeepRunning;
         let objection = if self.manifests.is_empty() {
             "has not been read yet; if that lasts, the Events of this workload in the source's cluster name the cause"
@@ -46,7 +47,7 @@ impl WorkloadSpec {
             "changes no pod, so it excludes `failover.fencing: Sidecar`, `consistency: Paused` and the driver 'CloudNativePG'"
         } else if self.rollout.is_some() || self.bundle.is_some() || stops_pods {
             "is deployed by another tool, so it excludes `rollout`, `bundle`, `suspend` and `failover.onDisconnect`"
-        } else if !has_volumes
+        } else if !is_copied
             && (self.placement.mode == Mode::Single
                 || self.manifests.iter().any(Manifest::has_claims))
         {

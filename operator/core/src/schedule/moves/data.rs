@@ -24,7 +24,7 @@ use crate::{
         history::observations::DrillPhase,
         share::ranking,
     },
-    workload::{DataDriver, DataRules},
+    workload::DataRules,
 };
 
 /// The exclusions that forbid no copy in a member, and usually pass.
@@ -183,8 +183,8 @@ fn hand_over(context: &WorkloadContext<'_>, source: &MemberName) -> Selection {
     unchanged(Cause::BetweenHosts.with(waits))
 }
 
-/// Whether a follower has every write of a source that has stopped: its log has reached the source's last position, or it has made a copy
-/// for this handover. Only a source of an earlier release reports no position.
+/// Whether a follower has every write of a source that has stopped: its log has reached the source's last position, and its movers have made
+/// a copy for this handover. Only a source of an earlier release reports no position.
 fn has_last_writes(context: &WorkloadContext<'_>, source: &MemberName, copy: &CopyReport) -> bool {
     let Some(handover) = context.view.state.handover(context.key) else {
         return false;
@@ -196,11 +196,13 @@ fn has_last_writes(context: &WorkloadContext<'_>, source: &MemberName, copy: &Co
             .view
             .member(source)
             .is_some_and(|row| row.level >= Level::SAFE_DATA);
+    let has_last_copy = copy.complete_for == Some(handover);
     if !has_position {
-        return copy.complete_for == Some(handover);
+        return has_last_copy;
     }
     report_of(context, source).is_some_and(|last| {
-        last.complete_for == Some(handover)
+        (has_last_copy || !context.workload.spec.copies_volumes())
+            && last.complete_for == Some(handover)
             && (copy.timeline, copy.position) >= (last.timeline, last.position)
     })
 }
@@ -565,7 +567,7 @@ fn has_saved_files(context: &WorkloadContext<'_>, name: &MemberName) -> bool {
         .spec
         .data
         .as_ref()
-        .is_some_and(|rules| rules.driver == DataDriver::Volumes && rules.rejoins());
+        .is_some_and(|rules| rules.copies_volumes() && rules.rejoins());
     match copy_in(context, name) {
         Some(copy) => {
             copy.older

@@ -14,7 +14,7 @@ use hanse_core::{
     source::{Capture, Uncaptured},
     workload::{Manifest, Source},
 };
-use hanse_crds::{FederatedWorkload, PlacementMode};
+use hanse_crds::{DataDriver, FederatedWorkload, PlacementMode};
 use hanse_operator_member::cluster::{
     Cluster, agenda::Agenda, bounded, merging, publish_event, watched::ObjectKey,
 };
@@ -292,6 +292,12 @@ impl Observer<'_> {
             namespace: &key.0,
             source,
             is_whole: level >= Level::WHOLE_RELEASES,
+            has_database: object
+                .spec
+                .data
+                .as_ref()
+                .is_some_and(|data| data.driver == DataDriver::CloudNativePG),
+            captured: &object.spec.manifests,
         };
         let (selection, left_behind) =
             read_selection(application, &mut surroundings.survey).await?;

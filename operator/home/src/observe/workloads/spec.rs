@@ -47,6 +47,7 @@ pub(super) fn copied_spec(
         checked.failover = failover;
         checked.preemptible = spec.preemptible;
     }
+    checked.complete_interval();
     checked.source = convert::read("source", &spec.source)?.pop();
     checked.check_draft(namespace)?;
     let overrides: Vec<Override> = convert::read("overrides", &spec.overrides)?;

@@ -21,8 +21,7 @@ impl Round<'_> {
         let is_fenced = self.verified.fence().is_some() && built.stop.is_some();
         let has_pods = built.id.group_kind().pod_pointer().is_some();
         let may_have_guard = has_pods && self.verified.spec().data.is_some();
-        let is_database =
-            self.verified.fence().is_some() && built.id.is("postgresql.cnpg.io", "Cluster");
+        let is_database = self.verified.fence().is_some() && built.id.group_kind().is_database();
         if !is_fenced && !may_have_guard && !is_database {
             return Ok(());
         }

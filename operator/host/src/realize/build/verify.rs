@@ -130,6 +130,19 @@ impl<'a> Verified<'a> {
         self.fence.as_ref()
     }
 
+    /// The workload in this member, without the password of its followers. `None` without a role or without fences.
+    pub(crate) fn site(&self) -> Option<Site<'_>> {
+        let fence = self.fence.as_ref()?;
+        Some(Site {
+            key: self.key,
+            spec: self.spec(),
+            role: self.placement.role?,
+            image: fence.image,
+            fence_key: fence.key,
+            password: "",
+        })
+    }
+
     /// Whether its objects are to be here and run nothing: it is suspended, or only ready to take over.
     pub(crate) fn is_idle(&self) -> bool {
         self.written.suspend || self.placement.prepared
@@ -308,6 +321,7 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         .filter(|manifest| has_choice && manifest.is_external());
     let externals = externals.map(Manifest::id).collect();
     let mut spec = at_due_revision(signed, assignment, asked.inventory.as_ref())?;
+    let consent = consent_of_host(&asked, &spec)?;
     let Dereferenced {
         key,
         placement,
@@ -324,14 +338,6 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         data_password,
         fence_key,
     } = asked;
-    spec.check_as_host(&key.namespace)?;
-    let consent = consent(owner, &grants, key, &spec.kinds())?;
-    if !allows(&spec.placement.domicile, &attributes.jurisdiction) {
-        return Err(Refusal::OutsideDomicile(attributes.jurisdiction.clone()));
-    }
-    if !spec.placement.owners.allow(&key.owner, owner) {
-        return Err(Refusal::OwnerNotAllowed(owner.clone()));
-    }
     if let Some(values) = values {
         spec.put_values(&values?).map_err(|_| SealError::Foreign)?;
     }
@@ -386,6 +392,20 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         has_choice,
         externals,
     })
+}
+
+/// This host's terms, if the host and the specification admit each other.
+fn consent_of_host(asked: &Dereferenced<'_>, spec: &WorkloadSpec) -> Result<Consent, Refusal> {
+    let (key, owner, jurisdiction) = (asked.key, asked.owner, &asked.attributes.jurisdiction);
+    spec.check_as_host(&key.namespace)?;
+    let consent = consent(owner, &asked.grants, key, &spec.kinds())?;
+    if !allows(&spec.placement.domicile, jurisdiction) {
+        return Err(Refusal::OutsideDomicile(jurisdiction.clone()));
+    }
+    if !spec.placement.owners.allow(&key.owner, owner) {
+        return Err(Refusal::OwnerNotAllowed(owner.clone()));
+    }
+    Ok(consent)
 }
 
 /// The specification at the assigned revision, or at the stable revision after a gate has failed here.

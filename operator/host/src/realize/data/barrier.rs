@@ -26,5 +26,10 @@ impl Copies<'_> {
                 (wanted.object, target.has_barrier) = (kept, true);
             }
         }
+        // The pods of a release call `NAME-rw`, which has no barrier. A pod that fails at its start would wait for the kubelet's backoff.
+        if target.awaits_promotion() && built.verified.spec().is_whole() {
+            let clients = built.objects.extract_if(.., |object| object.stop.is_some());
+            built.done.extend(clients.map(|object| object.id));
+        }
     }
 }

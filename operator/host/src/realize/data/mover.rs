@@ -8,7 +8,6 @@ use std::time::Duration;
 use hanse_core::{
     data::{DATA_LABEL, DATA_NODE_LABEL, Role, is_mover, waits_for_a_node, with_mover_beside},
     id::{Digest, WorkloadKey},
-    workload::DataDriver,
 };
 use hanse_operator_member::cluster::agenda::Next;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -65,7 +64,7 @@ impl Copies<'_> {
     pub(crate) async fn place_movers(&self, built: &mut Built<'_>) {
         let (verified, key) = (&built.verified, built.verified.key());
         let (spec, role) = (verified.spec(), verified.placement().role);
-        if spec.data.as_ref().map(|data| data.driver) != Some(DataDriver::Volumes) {
+        if !spec.copies_volumes() {
             return;
         }
         let is_source = spec.has_source_in(&self.stores.cluster.member);

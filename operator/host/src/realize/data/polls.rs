@@ -77,7 +77,13 @@ impl Copies<'_> {
         loop {
             let due = self.due_polls(POLLS_AT_ONCE - polls.len());
             polls.extend(due.into_iter().map(|poll| self.poll(&http, poll)));
-            if polls.is_empty() && self.stores.workloads.count(|state| state.copy.is_some()) == 0 {
+            if polls.is_empty()
+                && self
+                    .stores
+                    .workloads
+                    .count(|state| !state.copies.is_empty())
+                    == 0
+            {
                 self.stores.workloads.copy_added.notified().await;
             }
             tokio::select! {
@@ -91,21 +97,20 @@ impl Copies<'_> {
     fn due_polls(&self, room: usize) -> Vec<Poll> {
         let mut polls = Vec::new();
         self.stores.workloads.for_each(|key, state| {
-            let Some(watched) = &mut state.copy else {
-                return;
-            };
-            if watched.is_asked && watched.report(Instant::now()) {
-                self.stores.agenda.mark(key.clone());
-            }
-            if polls.len() < room && watched.is_due() {
-                watched.is_asked = true;
-                polls.push(Poll {
-                    key: key.clone(),
-                    target: watched.target.clone(),
-                    addresses: watched.trusted_addresses(),
-                    handover: watched.awaited_handover(),
-                    lacks_result: watched.take_new_result(),
-                });
+            for watched in &mut state.copies {
+                if watched.is_asked && watched.report(Instant::now()) {
+                    self.stores.agenda.mark(key.clone());
+                }
+                if polls.len() < room && watched.is_due() {
+                    watched.is_asked = true;
+                    polls.push(Poll {
+                        key: key.clone(),
+                        target: watched.target.clone(),
+                        addresses: watched.trusted_addresses(),
+                        handover: watched.awaited_handover(),
+                        lacks_result: watched.take_new_result(),
+                    });
+                }
             }
         });
         polls
@@ -118,9 +123,12 @@ impl Copies<'_> {
             began_ms: self.stores.cluster.clock.now_ms(),
             answer: self.ask_pods(http, &poll).await,
         };
-        let needs_round = workloads.with_copy(&poll.key, poll.target.epoch, |watched| {
-            Some(watched.note(polled))
-        });
+        let needs_round = workloads.with_part(
+            &poll.key,
+            poll.target.epoch,
+            poll.target.driver,
+            |watched| watched.note(polled),
+        );
         if needs_round == Some(true) {
             self.stores.agenda.mark(poll.key);
         }

@@ -78,6 +78,15 @@ fn placeholders(id: &ObjectId, object: &Value) -> Vec<Placeholder> {
                 })
                 .collect()
         }
+        // `CloudNativePG` renews the certificate of its CA in each cluster.
+        ("", "Secret")
+            if id.name.ends_with("-ca")
+                && object["data"]["ca.key"]
+                    .as_str()
+                    .is_some_and(|key| !key.is_empty()) =>
+        {
+            vec![at("/data", "ca.crt")]
+        }
         ("", "Secret" | "ConfigMap") => {
             let data = object["data"].as_object().into_iter().flatten();
             data.filter(|(_, value)| *value == "")

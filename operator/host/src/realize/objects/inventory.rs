@@ -11,6 +11,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
+    data::DatabaseSetup,
     grant::Stay,
     id::{Epoch, FederationId, Generation, PublicKey, WorkloadKey},
     rollout::Assignment,
@@ -84,6 +85,9 @@ pub(crate) struct Inventory {
     /// The objects that another tool deploys, if this member is the workload's source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) source: Option<Box<Observed>>,
+    /// Whether the pods of that source work with their fences; `None` until that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) fence_trial: Option<FenceTrial>,
     /// The object that stores the ACME challenges of each host name, by that name without a wildcard label.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) challenge_stores: BTreeMap<String, ObjectId>,
@@ -106,6 +110,22 @@ pub(crate) struct Observed {
     /// The additions to these pods, if they get fences. The webhook of either operator reads them here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) admission: Option<Admission>,
+    /// The `Cluster` of its data driver, with the additions that the webhook gives that object when its tool creates it again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) database: Option<(ObjectId, DatabaseSetup)>,
+}
+
+/// The result of the first restart of a source's pods.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum FenceTrial {
+    Passed,
+    /// A pod kept crashing with its fence. Another placement or version gets a new trial.
+    Failed {
+        epoch: Epoch,
+        generation: Generation,
+        pod: String,
+    },
 }
 
 /// This member's part in a tenure. An operator without a lease believes only this record, because its slice may be old.

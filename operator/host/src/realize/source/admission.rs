@@ -1,47 +1,77 @@
-//! The decision of the admission webhook about a new pod. It reads only the API server, so a standby operator decides alike.
+//! The decisions of the admission webhook. It reads only the API server, so a standby operator decides alike.
 
 use hanse_core::{
+    data::admitted_database,
     id::{OwnerName, WorkloadKey},
     source::HOLD_LABEL,
+    workload::GroupKind,
 };
 use hanse_operator_member::cluster::{CallError, bounded};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client, api::ListParams};
 use serde_json::Value;
 
-use crate::realize::objects::{hold::FENCED, inventory::find_in};
+use crate::realize::objects::{
+    hold::FENCED,
+    inventory::{Observed, find_in},
+};
 
-/// `pod` with the fence of the source that it belongs to; `None` for any other pod of `namespace`.
+/// The object of an `AdmissionRequest` with the additions of the source that it belongs to; `None` for any other object.
 ///
-/// A hold only names its workload. The additions come from that workload's inventory in `own_namespace`, which no tenant can write.
-pub async fn with_fence(
+/// `own_namespace` is the namespace of the operator, and `now` is in seconds since 1970.
+pub async fn with_additions(
     client: &Client,
     (owner, own_namespace): (&OwnerName, &str),
-    namespace: &str,
-    mut pod: Value,
+    request: &Value,
+    now: i64,
 ) -> Result<Option<Value>, CallError> {
-    let maps = |namespace: &str| Api::<ConfigMap>::namespaced(client.clone(), namespace);
-    let holds = bounded(maps(namespace).list(&ListParams::default().labels(HOLD_LABEL))).await?;
-    for data in holds.into_iter().filter_map(|hold| hold.data) {
-        let key = data.get("workload").and_then(|name| {
-            format!("{owner}/{namespace}/{name}")
-                .parse::<WorkloadKey>()
-                .ok()
-        });
-        let Some(key) = key else {
-            continue;
-        };
-        let inventory = find_in(&maps(own_namespace), &key).await?;
-        let observed = inventory.and_then(|inventory| inventory.source);
-        let Some((hold, admission)) =
-            observed.and_then(|observed| observed.hold.zip(observed.admission))
-        else {
-            continue;
-        };
-        if admission.applies_to(&pod, &hold, data.contains_key(FENCED)) {
+    let (new, old) = (&request["object"], &request["oldObject"]);
+    let mut sources = Vec::new();
+    if let Some(namespace) = request["namespace"].as_str().filter(|_| old.is_null()) {
+        sources = sources_in(client, (owner, own_namespace), namespace).await?;
+    }
+    if GroupKind::of(new).is_database() {
+        let fenced = sources.into_iter().filter(|(_, is_fenced)| *is_fenced);
+        let mut databases = fenced.filter_map(|(observed, _)| observed.database);
+        let wanted = databases.find(|(id, _)| new["metadata"]["name"] == id.name);
+        return Ok(admitted_database(
+            new,
+            old,
+            wanted.map(|(_, setup)| setup),
+            now,
+        ));
+    }
+    for (observed, is_fenced) in sources {
+        if let Some((hold, admission)) = observed.hold.zip(observed.admission)
+            && admission.applies_to(new, &hold, is_fenced)
+        {
+            let mut pod = new.clone();
             admission.add_to(&mut pod);
             return Ok(Some(pod));
         }
     }
     Ok(None)
+}
+
+/// Each source with a hold in `namespace`, and whether that hold requires fences.
+///
+/// A hold only names its workload. The additions come from that workload's inventory in `own_namespace`, which no tenant can write.
+async fn sources_in(
+    client: &Client,
+    (owner, own_namespace): (&OwnerName, &str),
+    namespace: &str,
+) -> Result<Vec<(Observed, bool)>, CallError> {
+    let maps = |namespace: &str| Api::<ConfigMap>::namespaced(client.clone(), namespace);
+    let holds = bounded(maps(namespace).list(&ListParams::default().labels(HOLD_LABEL))).await?;
+    let mut sources = Vec::new();
+    for data in holds.into_iter().filter_map(|hold| hold.data) {
+        let name = data.get("workload").map_or("", String::as_str);
+        let Ok(key) = format!("{owner}/{namespace}/{name}").parse::<WorkloadKey>() else {
+            continue;
+        };
+        let inventory = find_in(&maps(own_namespace), &key).await?;
+        let observed = inventory.and_then(|inventory| inventory.source);
+        sources.extend(observed.map(|observed| (*observed, data.contains_key(FENCED))));
+    }
+    Ok(sources)
 }

@@ -1,13 +1,14 @@
 //! Gives the pods of a source their fences, and takes the fences away again. Both replace the pods, one after the other.
 //!
 //! The hold requires fences only after a dry run has shown that the webhook adds them, and that the cluster admits the result. So a webhook
-//! that the API server cannot reach, or a fence that a namespace forbids, stops no pod.
+//! that the API server cannot reach, or a fence that a namespace forbids, stops no pod. If a pod still keeps crashing with its
+//! first fence, the host takes the fences away again.
 
 use std::time::Duration;
 
 use hanse_core::{
     command::Command,
-    id::{Generation, WorkloadKey},
+    id::{Epoch, Generation, WorkloadKey},
     source::Admission,
 };
 use hanse_operator_member::cluster::CallError;
@@ -16,11 +17,18 @@ use serde_json::Value;
 use super::Sources;
 use crate::realize::{
     build::verify::Verified,
-    objects::{Actor, PodAction, hold::Holder, inventory::Observed},
+    objects::{
+        Actor, PodAction,
+        hold::Holder,
+        inventory::{FenceTrial, Observed},
+    },
 };
 
 /// How soon a source is looked at again while a pod lacks its fence.
 pub(super) const CHECK_EVERY: Duration = Duration::from_secs(2);
+
+/// The kubelet has restarted a container this often after about half a minute.
+const CRASHES_TO_FAIL: u64 = 3;
 
 const NO_WEBHOOK: &str = "its pods get no fence: the API server has to reach port 7449 of the operators, so check the firewall of the \
     control plane and the chart value `rbac.sources`";
@@ -30,8 +38,10 @@ pub(super) struct Fencing {
     admission: Admission,
     /// A pod of each object, by the object's title.
     test_pods: Vec<(String, Value)>,
-    /// The version for which the ledger still counts on pods without a hard stop.
-    unconfirmed: Option<Generation>,
+    epoch: Epoch,
+    generation: Generation,
+    /// Whether the ledger still counts on pods without a hard stop.
+    is_unconfirmed: bool,
 }
 
 impl Fencing {
@@ -51,8 +61,9 @@ impl Fencing {
         Self {
             admission: admission.clone(),
             test_pods: test_pods.collect(),
-            unconfirmed: (has_grace && verified.spec().stops_hard())
-                .then_some(placement.generation),
+            epoch: placement.epoch,
+            generation: placement.generation,
+            is_unconfirmed: has_grace && verified.spec().stops_hard(),
         }
     }
 }
@@ -101,24 +112,30 @@ impl Sources<'_> {
     pub(super) async fn replace_unfenced(
         &self,
         holder: &Holder<'_>,
+        observed: &Observed,
         fencing: &Fencing,
         are_movers_ready: bool,
     ) -> Result<Option<String>, CallError> {
+        // The application's pods would not become ready while their database restarts.
+        if let Some(step) = self.unfenced_instance(observed).await? {
+            return Ok(Some(step));
+        }
         let pods = holder.pods().await?;
         let unfenced: Vec<_> = pods
             .iter()
             .filter(|pod| !fencing.admission.is_in(pod))
             .collect();
+        if let Some(step) = self.watch_trial(holder.key, fencing, &pods).await? {
+            return Ok(Some(step));
+        }
         let Some(first) = unfenced.first() else {
-            if let Some(generation) = fencing.unconfirmed {
-                let workload = holder.key.clone();
-                self.stores
-                    .ledger
-                    .confirm(Command::ConfirmFences {
-                        workload,
-                        generation,
-                    })
-                    .await;
+            if fencing.is_unconfirmed {
+                let (workload, generation) = (holder.key.clone(), fencing.generation);
+                let confirmation = Command::ConfirmFences {
+                    workload,
+                    generation,
+                };
+                self.stores.ledger.confirm(confirmation).await;
             }
             return Ok(None);
         };
@@ -137,6 +154,91 @@ impl Sources<'_> {
         )))
     }
 
+    /// Notes whether the pods work with their first fences. Returns the wait for a pod that has yet to show that.
+    async fn watch_trial(
+        &self,
+        key: &WorkloadKey,
+        fencing: &Fencing,
+        pods: &[Value],
+    ) -> Result<Option<String>, CallError> {
+        let inventories = self.stores.inventories;
+        let on_trial = inventories
+            .get(key)
+            .filter(|known| known.fence_trial != Some(FenceTrial::Passed));
+        let Some(mut inventory) = on_trial else {
+            return Ok(None);
+        };
+        let mut fenced = pods
+            .iter()
+            .filter(|pod| Admission::has_fence(pod) && is_replaced(pod));
+        let starting = fenced.find(|pod| !is_ready(pod));
+        let result = match starting {
+            Some(pod) if keeps_crashing(pod) => Some(FenceTrial::Failed {
+                epoch: fencing.epoch,
+                generation: fencing.generation,
+                pod: name_of(pod).to_owned(),
+            }),
+            Some(_) => None,
+            None => pods
+                .iter()
+                .all(Admission::has_fence)
+                .then_some(FenceTrial::Passed),
+        };
+        if result.is_some() {
+            inventory.fence_trial = result;
+            inventories.store(key, inventory).await?;
+        }
+        Ok(starting.map(|pod| {
+            format!(
+                "its pods get their fences, and the restart waits for pod '{}'",
+                name_of(pod)
+            )
+        }))
+    }
+
+    /// Replaces the pods with a fence after a failed trial. Returns the cause in words; `None` if no trial has failed.
+    pub(super) async fn give_up_fences(
+        &self,
+        holder: &Holder<'_>,
+        fencing: &Fencing,
+    ) -> Result<Option<String>, CallError> {
+        let trial = self
+            .stores
+            .inventories
+            .get(holder.key)
+            .and_then(|known| known.fence_trial);
+        let Some(FenceTrial::Failed {
+            epoch,
+            generation,
+            pod,
+        }) = trial
+        else {
+            return Ok(None);
+        };
+        if (epoch, generation) != (fencing.epoch, fencing.generation) {
+            return Ok(None);
+        }
+        holder.require_fences(false).await?;
+        let pods = holder.pods().await?;
+        let fenced: Vec<_> = pods
+            .iter()
+            .filter(|pod| Admission::has_fence(pod))
+            .collect();
+        // A pod that crashes serves nobody, and its disruption budget may forbid an eviction.
+        if let Some(crashing) = fenced.iter().find(|pod| keeps_crashing(pod)) {
+            holder
+                .objects
+                .delete_pod(crashing, Actor::of(holder.cluster))
+                .await?;
+        } else if !fenced.is_empty() {
+            evict_next(holder, &pods, &fenced).await?;
+        }
+        Ok(Some(format!(
+            "pod '{pod}' kept crashing with its fence, so the pods run without fences. A program that must be process 1, such as \
+             s6-overlay, cannot have a fence: change the image, or run `kubectl hanse federate` without --restart"
+        )))
+    }
+
     /// Replaces the next pod with a fence, before the deletion of its workload ends the passes. With `is_overdue`, it waits for no budget
     /// and no other pod. Returns the cause of a wait.
     pub(in crate::realize) async fn replace_fenced(
@@ -149,6 +251,7 @@ impl Sources<'_> {
             return Ok(None);
         };
         holder.require_fences(false).await?;
+        self.make_database_plain(observed).await?;
         let pods = holder.pods().await?;
         let fenced: Vec<_> = pods
             .iter()
@@ -229,13 +332,22 @@ async fn evict_next(
     Ok(state)
 }
 
-fn name_of(pod: &Value) -> &str {
+pub(super) fn name_of(pod: &Value) -> &str {
     pod["metadata"]["name"].as_str().unwrap_or_default()
 }
 
 fn is_ready(pod: &Value) -> bool {
     let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
     conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+}
+
+fn keeps_crashing(pod: &Value) -> bool {
+    let mut containers = pod["status"]["containerStatuses"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    !is_ready(pod)
+        && containers.any(|container| container["restartCount"].as_u64() >= Some(CRASHES_TO_FAIL))
 }
 
 /// Whether a controller replaces the pod, and loses no work by that.

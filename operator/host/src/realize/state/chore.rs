@@ -9,7 +9,7 @@ use std::{
 use hanse_core::{
     data::{CopyReport, Role},
     id::{Epoch, WorkloadKey},
-    workload::Consistency,
+    workload::{Consistency, DataDriver},
 };
 use serde_json::Value;
 
@@ -76,16 +76,14 @@ impl Chore {
                 max_loss: rules.max_loss(),
                 hands_over: role == Role::Source,
                 pauses: spec.pauses_for_copies(),
-                movers: selectors(verified),
+                movers: selectors(verified, DataDriver::Volumes),
             }));
         }
         if !placement.orders.saves || role != Role::Diverged {
             return None;
         }
-        let mut manifests = spec.manifests.iter();
-        let cluster = manifests.find(|manifest| spec.is_driven(manifest))?;
         Some(Self::Save(Save {
-            cluster: ObjectId::of(cluster, namespace),
+            cluster: ObjectId::of(spec.database()?, namespace),
             epoch: placement.epoch,
             image: verified.fence()?.image.image.clone(),
         }))

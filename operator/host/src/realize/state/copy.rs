@@ -1,19 +1,18 @@
 //! The state of the copies of data in this member, from the metrics of their pods.
 
+mod parts;
 pub(crate) mod start;
 
 use std::{net::IpAddr, time::Duration};
 
 use hanse_core::{
-    command::Command,
     data::{CopyReport, LogPosition, Probe, QuorumOrders, Role, Sample},
-    id::{Epoch, WorkloadKey},
-    workload::Consistency,
+    id::Epoch,
+    workload::{Consistency, DataDriver},
 };
 use tokio::time::Instant;
 
-use self::start::{Pods, Start};
-use super::Workloads;
+use self::start::Start;
 use crate::realize::build::verify::Verified;
 
 /// Shorter than the time after which `PostgreSQL` forgets the last message of a lost primary.
@@ -46,6 +45,7 @@ const REACHED_FOR: Duration = Duration::from_secs(6);
 pub(crate) struct Target {
     pub(crate) epoch: Epoch,
     pub(crate) role: Role,
+    pub(crate) driver: DataDriver,
     pub(crate) probe: &'static Probe,
     pub(crate) namespace: String,
     /// The label selector of each pod that has a part of the copy.
@@ -97,9 +97,9 @@ pub(crate) struct Polled {
 }
 
 /// The name of each mover or database, with the label selector of its pod.
-pub(crate) fn selectors(verified: &Verified<'_>) -> Vec<(String, String)> {
+pub(crate) fn selectors(verified: &Verified<'_>, driver: DataDriver) -> Vec<(String, String)> {
     let mut selectors = Vec::new();
-    for (name, labels) in verified.spec().data_endpoints(verified.key()) {
+    for (name, labels) in verified.spec().data_endpoints(driver, verified.key()) {
         let labels = labels.as_object().into_iter().flatten();
         let labels: Vec<_> = labels
             .filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)))
@@ -110,21 +110,30 @@ pub(crate) fn selectors(verified: &Verified<'_>) -> Vec<(String, String)> {
 }
 
 impl Target {
+    /// The target of each data driver.
+    pub(crate) fn all(verified: &Verified<'_>) -> Vec<Self> {
+        let drivers = verified.spec().data_drivers();
+        drivers
+            .filter_map(|driver| Self::of(verified, driver))
+            .collect()
+    }
+
     /// `None` for a mover that has nothing to tell in its role.
-    pub(crate) fn of(verified: &Verified<'_>) -> Option<Self> {
+    fn of(verified: &Verified<'_>, driver: DataDriver) -> Option<Self> {
         let (spec, placement) = (verified.spec(), verified.placement());
-        let (driver, role) = (spec.driver()?, placement.role?);
+        let (probe, role) = (&driver.declaration().probe, placement.role?);
         let is_polled = match role {
             Role::Follower { .. } => true,
             Role::Primary => !verified.is_idle(),
-            Role::Source | Role::Diverged => driver.probe.writable.is_some(),
+            Role::Source | Role::Diverged => probe.writable.is_some(),
         };
         is_polled.then_some(Self {
             epoch: placement.epoch,
             role,
-            probe: &driver.probe,
+            driver,
+            probe,
             namespace: verified.consent().namespace.clone(),
-            selectors: selectors(verified)
+            selectors: selectors(verified, driver)
                 .into_iter()
                 .map(|(_, selector)| selector)
                 .collect(),
@@ -142,6 +151,11 @@ impl Target {
             Role::Follower { handover } => handover,
             Role::Primary | Role::Source | Role::Diverged => None,
         }
+    }
+
+    /// Whether the pod is a database that has yet to become the primary.
+    pub(crate) fn awaits_promotion(&self) -> bool {
+        self.role == Role::Primary && self.has_barrier
     }
 
     /// Whether the pod is a primary's mover, which has nothing new to tell while it stays ready.
@@ -393,131 +407,6 @@ impl Watched {
             self.reported = (self.copy.clone(), Instant::now());
         }
         is_due
-    }
-}
-
-impl Workloads {
-    /// Takes over the role of a placement that was just applied. Without a target the copy is no longer polled.
-    pub(crate) fn learn_copy(&self, key: &WorkloadKey, target: Option<Target>) {
-        let Some(target) = target else {
-            self.with(key, |state| state.copy.take());
-            return;
-        };
-        self.update(key, |state| match &mut state.copy {
-            Some(watched) if watched.target.epoch == target.epoch => {
-                if watched.target.role != target.role {
-                    watched.since = Instant::now();
-                    watched.due = Instant::now();
-                    watched.failures = 0;
-                }
-                // The copy lacks a new set of volumes.
-                if watched.target.selectors != target.selectors {
-                    (watched.addresses, watched.age) = (Vec::new(), None);
-                }
-                if watched.target.quorum != target.quorum {
-                    (watched.attestation, watched.due) = (None, Instant::now());
-                }
-                watched.target = target;
-            }
-            before => {
-                // A replica refuses writes until its promotion is over.
-                let was_replica = before
-                    .as_ref()
-                    .is_some_and(|watched| watched.refuses_writes);
-                let mut watched = Watched::new(target);
-                watched.refuses_writes = was_replica && watched.target.role == Role::Primary;
-                *before = Some(Box::new(watched));
-            }
-        });
-        self.copy_added.notify_one();
-    }
-
-    /// Passes the workload's copy to `visit`. Returns `None` if no copy is polled at this epoch.
-    pub(crate) fn with_copy<T>(
-        &self,
-        key: &WorkloadKey,
-        epoch: Epoch,
-        visit: impl FnOnce(&mut Watched) -> Option<T>,
-    ) -> Option<T> {
-        self.with(key, |state| {
-            let watched = state.copy.as_deref_mut();
-            watched
-                .filter(|watched| watched.target.epoch == epoch)
-                .and_then(visit)
-        })
-    }
-
-    pub(crate) fn note_readiness(&self, key: &WorkloadKey, is_ready: bool) {
-        self.with(key, |state| {
-            let watched = state.copy.as_mut()?;
-            watched.is_ready = is_ready;
-            if is_ready && watched.target.role == Role::Primary && watched.failures > 0 {
-                watched.copy.problem = None;
-                watched.report(Instant::now());
-            }
-            Some(())
-        });
-    }
-
-    /// Notes how far the pods of a primary have come. The next poll reports a start that has failed.
-    pub(crate) fn note_start(&self, key: &WorkloadKey, pods: Pods) {
-        self.with(key, |state| {
-            let watched = state.copy.as_mut()?;
-            let pods = match pods {
-                // The mover refuses the volumes.
-                _ if watched.failures == 0 && watched.copy.problem.is_some() => Pods::Failing,
-                Pods::Ready if watched.refuses_writes => Pods::Waiting,
-                pods => pods,
-            };
-            watched.start.note(watched.since.elapsed(), pods);
-            Some(())
-        });
-    }
-
-    /// The report about the copy at this epoch.
-    pub(crate) fn copy_report(&self, key: &WorkloadKey, epoch: Epoch) -> Option<Box<CopyReport>> {
-        if let Some(report) = self.save_report(key, epoch) {
-            return Some(report);
-        }
-        self.with_copy(key, epoch, |watched| {
-            let (report, _) = &watched.reported;
-            let is_follower = matches!(watched.target.role, Role::Follower { .. });
-            (is_follower || *report != CopyReport::default()).then(|| report.clone().into())
-        })
-    }
-
-    /// The attestation that the ledger awaits from this member, once the database has proven it.
-    pub(crate) fn attestation(&self, key: &WorkloadKey) -> Option<Command> {
-        self.with(key, |state| {
-            let watched = state.copy.as_ref()?;
-            Some(Command::Attest {
-                workload: key.clone(),
-                epoch: watched.target.quorum.as_ref()?.epoch,
-                position: watched.attestation?,
-            })
-        })
-    }
-
-    /// Why the primary of this epoch takes no writes, as far as its pod has said.
-    pub(crate) fn why_unwritable(&self, key: &WorkloadKey, epoch: Epoch) -> Option<String> {
-        self.with_copy(key, epoch, |watched| {
-            if watched.target.role != Role::Primary {
-                return None;
-            }
-            if watched.refuses_writes || watched.target.has_barrier {
-                return Some("its database takes no writes yet".to_owned());
-            }
-            watched
-                .copy
-                .problem
-                .clone()
-                .filter(|_| watched.failures == 0)
-        })
-    }
-
-    /// Whether the pod of a former primary has not yet said that it refuses writes.
-    pub(crate) fn may_take_writes(&self, key: &WorkloadKey) -> bool {
-        self.with(key, |state| Some(state.copy.as_ref()?.refuses_writes)) == Some(false)
     }
 }
 

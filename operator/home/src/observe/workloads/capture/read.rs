@@ -79,6 +79,9 @@ pub(super) async fn read_selection(
     for resource in &survey.kinds {
         add_selected(application, resource, &mut selection).await?;
     }
+    if application.has_database {
+        selection.take_database(application.captured);
+    }
     if !selection.runs() {
         return Err(Kind::Empty.because("it has no Deployment, StatefulSet or DaemonSet"));
     }

@@ -5,6 +5,7 @@ use std::{io::Read as _, time::Duration};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use flate2::read::GzDecoder;
 use hanse_core::{
+    data::DATABASE_LABEL,
     source::{KINDS, is_incidental, stays_behind_beside},
     workload::{GroupKind, Source},
 };
@@ -38,6 +39,10 @@ pub(super) struct Application<'a> {
     pub(super) source: &'a Source,
     /// Whether the federation is at level 5, from which on a capture takes all kinds and all replicas.
     pub(super) is_whole: bool,
+    /// Whether the data driver copies a `Cluster` of `CloudNativePG`.
+    pub(super) has_database: bool,
+    /// The manifests of the last capture.
+    pub(super) captured: &'a [Value],
 }
 
 /// The result of the last survey.
@@ -65,6 +70,7 @@ impl Survey {
             namespace,
             source,
             is_whole,
+            ..
         } = application;
         let record = record.filter(|_| source.selector.is_empty());
         let uid = record.and_then(|record| record.uid.clone());
@@ -160,7 +166,12 @@ impl Survey {
                 .iter()
                 .flatten()
                 .map(|object| typed(resource, object));
-            let left = listed.filter(|object| source.leaves_behind(object, namespace));
+            // A capture names a second `Cluster` itself.
+            let is_copied = |object: &Value| {
+                application.has_database && !object["metadata"]["labels"][DATABASE_LABEL].is_null()
+            };
+            let left = listed
+                .filter(|object| source.leaves_behind(object, namespace) && !is_copied(object));
             self.left_behind.extend(left.map(|object| title(&object)));
         }
         self.left_behind.sort();

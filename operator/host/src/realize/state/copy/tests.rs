@@ -1,11 +1,11 @@
-use hanse_core::workload::DataDriver;
-
 use super::*;
+use crate::realize::state::Workloads;
 
 fn target(driver: DataDriver, role: Role) -> Target {
     Target {
         epoch: Epoch(1),
         role,
+        driver,
         probe: &driver.declaration().probe,
         namespace: String::new(),
         selectors: Vec::new(),
@@ -100,17 +100,19 @@ async fn a_promoted_database_is_unwritable_until_it_says_otherwise() {
             is_writable: Some(is_writable),
             ..Sample::default()
         };
-        workloads.update(&key, |state| poll(state.copy.as_mut().unwrap(), 1, sample));
+        workloads.update(&key, |state| {
+            poll(state.copies.first_mut().unwrap(), 1, sample)
+        });
     };
     let replica = target(DataDriver::CloudNativePG, Role::Follower { handover: None });
-    workloads.learn_copy(&key, Some(replica.clone()));
+    workloads.learn_copy(&key, vec![replica.clone()]);
     answer(false);
     let promoted = Target {
         epoch: Epoch(2),
         role: Role::Primary,
         ..replica
     };
-    workloads.learn_copy(&key, Some(promoted));
+    workloads.learn_copy(&key, vec![promoted]);
     assert_eq!(
         workloads.why_unwritable(&key, Epoch(2)).as_deref(),
         Some("its database takes no writes yet")
@@ -167,4 +169,41 @@ async fn a_busy_file_is_a_problem_only_once_the_last_whole_copy_is_too_old() {
     };
     assert_eq!(poll(&mut watched, 2, busy(29)).problem, None);
     assert_eq!(poll(&mut watched, 4, busy(31)).problem, problem);
+}
+
+#[tokio::test]
+async fn a_database_with_volumes_is_as_old_as_its_older_part_and_needs_their_last_copy() {
+    let (workloads, key) = (Workloads::default(), "acme/shop/web".parse().unwrap());
+    let role = Role::Follower {
+        handover: Some(Epoch(9)),
+    };
+    let drivers = [DataDriver::CloudNativePG, DataDriver::Volumes];
+    workloads.learn_copy(&key, drivers.map(|driver| target(driver, role)).into());
+    let note = |driver, second, sample| {
+        workloads.with_part(&key, Epoch(1), driver, |part| poll(part, second, sample));
+        let copy = workloads.copy_report(&key, Epoch(1)).unwrap();
+        (
+            copy.as_of_ms,
+            copy.is_current,
+            copy.position,
+            copy.complete_for,
+        )
+    };
+    let streaming = Sample {
+        position: 70,
+        ..aged(0)
+    };
+    assert_eq!(note(drivers[0], 20, streaming), (None, false, 70, None));
+    assert_eq!(
+        note(drivers[1], 20, aged(8)),
+        (Some(112_000), true, 70, None)
+    );
+    let last = Sample {
+        handover: Some(Epoch(9)),
+        ..aged(0)
+    };
+    assert_eq!(
+        note(drivers[1], 21, last),
+        (Some(120_000), true, 70, Some(Epoch(9)))
+    );
 }

@@ -1,0 +1,180 @@
+//! The copy of a workload as a whole. It has one part for each data driver: a database, its volumes, or both.
+
+use hanse_core::{
+    command::Command,
+    data::{CopyReport, Role},
+    id::{Epoch, WorkloadKey},
+    workload::DataDriver,
+};
+use tokio::time::Instant;
+
+use super::{Target, Watched, start::Pods};
+use crate::realize::state::Workloads;
+
+impl Watched {
+    /// The state for `target`, which goes on from the state `before`.
+    fn after(before: Option<Self>, target: Target) -> Self {
+        let mut watched = match before {
+            Some(watched) if watched.target.epoch == target.epoch => watched,
+            before => {
+                // A replica refuses writes until its promotion is over.
+                let was_replica = before.is_some_and(|watched| watched.refuses_writes);
+                let mut watched = Self::new(target);
+                watched.refuses_writes = was_replica && watched.target.role == Role::Primary;
+                return watched;
+            }
+        };
+        if watched.target.role != target.role {
+            watched.since = Instant::now();
+            watched.due = Instant::now();
+            watched.failures = 0;
+        }
+        // The copy lacks a new set of volumes.
+        if watched.target.selectors != target.selectors {
+            (watched.addresses, watched.age) = (Vec::new(), None);
+        }
+        if watched.target.quorum != target.quorum {
+            (watched.attestation, watched.due) = (None, Instant::now());
+        }
+        watched.target = target;
+        watched
+    }
+
+    /// Why a primary takes no writes, as far as its pod has said.
+    fn why_unwritable(&self) -> Option<String> {
+        if self.target.role != Role::Primary {
+            return None;
+        }
+        if self.refuses_writes || self.target.has_barrier {
+            return Some("its database takes no writes yet".to_owned());
+        }
+        self.copy.problem.clone().filter(|_| self.failures == 0)
+    }
+}
+
+impl Workloads {
+    /// Takes over the role of a placement that was just applied. Without a target the copy is no longer polled.
+    pub(crate) fn learn_copy(&self, key: &WorkloadKey, targets: Vec<Target>) {
+        if targets.is_empty() {
+            self.with(key, |state| Some(std::mem::take(&mut state.copies)));
+            return;
+        }
+        self.update(key, |state| {
+            let mut before = std::mem::take(&mut state.copies);
+            for target in targets {
+                let known = before
+                    .extract_if(.., |part| part.target.driver == target.driver)
+                    .next();
+                state.copies.push(Watched::after(known, target));
+            }
+        });
+        self.copy_added.notify_one();
+    }
+
+    /// Passes the first part of the workload's copy to `visit`. Returns `None` if no copy is polled at this epoch.
+    pub(crate) fn with_copy<T>(
+        &self,
+        key: &WorkloadKey,
+        epoch: Epoch,
+        visit: impl FnOnce(&mut Watched) -> Option<T>,
+    ) -> Option<T> {
+        self.with_parts(key, epoch, |parts| visit(parts.first_mut()?))
+    }
+
+    /// The same for the part of `driver`.
+    pub(crate) fn with_part<T>(
+        &self,
+        key: &WorkloadKey,
+        epoch: Epoch,
+        driver: DataDriver,
+        visit: impl FnOnce(&mut Watched) -> T,
+    ) -> Option<T> {
+        self.with_parts(key, epoch, |parts| {
+            parts
+                .iter_mut()
+                .find(|part| part.target.driver == driver)
+                .map(visit)
+        })
+    }
+
+    fn with_parts<T>(
+        &self,
+        key: &WorkloadKey,
+        epoch: Epoch,
+        visit: impl FnOnce(&mut [Watched]) -> Option<T>,
+    ) -> Option<T> {
+        self.with(key, |state| {
+            if state.copies.first()?.target.epoch != epoch {
+                return None;
+            }
+            visit(&mut state.copies)
+        })
+    }
+
+    fn for_each_part(&self, key: &WorkloadKey, visit: impl FnMut(&mut Watched)) {
+        self.with(key, |state| {
+            state.copies.iter_mut().for_each(visit);
+            Some(())
+        });
+    }
+
+    pub(crate) fn note_readiness(&self, key: &WorkloadKey, is_ready: bool) {
+        self.for_each_part(key, |watched| {
+            watched.is_ready = is_ready;
+            if is_ready && watched.target.role == Role::Primary && watched.failures > 0 {
+                watched.copy.problem = None;
+                watched.report(Instant::now());
+            }
+        });
+    }
+
+    /// Notes how far the pods of a primary have come. The next poll reports a start that has failed.
+    pub(crate) fn note_start(&self, key: &WorkloadKey, pods: Pods) {
+        self.for_each_part(key, |watched| {
+            let pods = match pods {
+                // The mover refuses the volumes.
+                _ if watched.failures == 0 && watched.copy.problem.is_some() => Pods::Failing,
+                Pods::Ready if watched.refuses_writes => Pods::Waiting,
+                pods => pods,
+            };
+            watched.start.note(watched.since.elapsed(), pods);
+        });
+    }
+
+    /// The report about the copy at this epoch.
+    pub(crate) fn copy_report(&self, key: &WorkloadKey, epoch: Epoch) -> Option<Box<CopyReport>> {
+        if let Some(report) = self.save_report(key, epoch) {
+            return Some(report);
+        }
+        self.with_parts(key, epoch, |parts| {
+            let is_follower = matches!(parts.first()?.target.role, Role::Follower { .. });
+            let reports = parts.iter().map(|part| part.reported.0.clone());
+            let report = reports.reduce(CopyReport::with_volumes)?;
+            (is_follower || report != CopyReport::default()).then(|| report.into())
+        })
+    }
+
+    /// The attestation that the ledger awaits from this member, once the database has proven it.
+    pub(crate) fn attestation(&self, key: &WorkloadKey) -> Option<Command> {
+        self.with(key, |state| {
+            let watched = state.copies.first()?;
+            Some(Command::Attest {
+                workload: key.clone(),
+                epoch: watched.target.quorum.as_ref()?.epoch,
+                position: watched.attestation?,
+            })
+        })
+    }
+
+    /// Why the primary of this epoch takes no writes, as far as its pods have said.
+    pub(crate) fn why_unwritable(&self, key: &WorkloadKey, epoch: Epoch) -> Option<String> {
+        self.with_parts(key, epoch, |parts| {
+            parts.iter().find_map(Watched::why_unwritable)
+        })
+    }
+
+    /// Whether the database of a former primary has not yet said that it refuses writes.
+    pub(crate) fn may_take_writes(&self, key: &WorkloadKey) -> bool {
+        self.with(key, |state| Some(state.copies.first()?.refuses_writes)) == Some(false)
+    }
+}
