@@ -4,7 +4,7 @@ mod advice;
 mod find;
 
 use clap::Args;
-use hanse_core::workload::{Source, WorkloadSpec};
+use hanse_core::workload::{GroupKind, Source, WorkloadSpec};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::{
     Api, Client,
@@ -47,8 +47,8 @@ pub(crate) struct Federate {
     /// failover by hand. The default is 10s for a `Single`, and otherwise 0s.
     #[arg(long, value_name = "DURATION", value_parser = patience)]
     failover_after: Option<String>,
-    /// Restart the pods of an application with volumes once, within their disruption budgets, to give them fences. All volumes are then
-    /// copied at one moment, and a failover takes seconds. Without this flag, no pod restarts.
+    /// Restart the pods of an application with data once, within their disruption budgets, to give them fences. All volumes are then
+    /// copied at one moment, a `CloudNativePG` database is replicated, and a failover takes seconds. Without this flag, no pod restarts.
     #[arg(long)]
     restart: bool,
     /// The other owners whose clusters may host the application, and read its Secrets and its data. By default only your own clusters may.
@@ -85,7 +85,7 @@ pub(crate) async fn run(
         .collect();
     let source = json!({"member": status.member, "helmRelease": federate.helm_release, "selector": selector});
     let source: Source = serde_json::from_value(source).map_err(|_| Failure::NoFederation)?;
-    let Some(found) = find::application(&client, namespace, source).await? else {
+    let Some(found) = find::application(&client, namespace, source, federate.restart).await? else {
         let reason = format!(
             "the selection has no Deployment, StatefulSet or DaemonSet in namespace '{namespace}'"
         );
@@ -120,6 +120,7 @@ pub(crate) async fn run(
     }
     let setting = Setting::read(&client, namespace, &status).await?;
     streams.explain(&advice::text(&draft, &spec, &found, &setting))?;
+    refusals.extend(setting.danger(&draft));
     if !refusals.is_empty() {
         return Err(refused(
             refusals.join("; "),
@@ -138,26 +139,38 @@ async fn spec_of(
     objects: &[Value],
 ) -> Value {
     let claims = claims(objects);
+    let has_database = objects
+        .iter()
+        .any(|object| GroupKind::of(object).is_database());
+    let mode = if claims.is_empty() && !has_database {
+        "Divided"
+    } else {
+        "Single"
+    };
     let here = json!([{"members": {"matchLabels": {"hanse.dev/member": source.member}}}]);
     let mut spec = json!({
         "source": source, "failover": {"standby": 1},
-        "placement": {"mode": if claims.is_empty() { "Divided" } else { "Single" }, "owners": federate.owners, "prefer": here},
+        "placement": {"mode": mode, "owners": federate.owners, "prefer": here},
     });
     let has_several_pods = objects.iter().any(|it| {
         it["spec"]["volumeClaimTemplates"].is_array() && it["spec"]["replicas"].as_u64() > Some(1)
     });
     match claims[..] {
+        [] if has_database => spec["data"] = json!({"rejoin": "Automatic"}),
         [] => {}
-        _ if federate.restart => {
-            spec["data"] = data_rules("Paused");
-            spec["failover"]["fencing"] = json!("Sidecar");
-            spec["failover"]["hardStop"] = json!(true);
-        }
+        _ if federate.restart => spec["data"] = data_rules("Paused"),
         [claim] if !has_several_pods && has_snapshots(client, claim).await => {
             spec["data"] = data_rules("Snapshot");
             spec["data"]["interval"] = json!(SNAPSHOT_INTERVAL);
         }
         _ => spec["data"] = data_rules("Live"),
+    }
+    if has_database {
+        spec["data"]["driver"] = json!("CloudNativePG");
+    }
+    if federate.restart && mode == "Single" {
+        spec["failover"]["fencing"] = json!("Sidecar");
+        spec["failover"]["hardStop"] = json!(true);
     }
     set_patience(&mut spec, federate.failover_after.as_deref());
     spec
@@ -176,6 +189,7 @@ fn draft_of(spec: &Value, objects: &[Value]) -> Result<WorkloadSpec, String> {
     if let Some(data) = &draft.data {
         data.complete(&mut draft.failover);
     }
+    draft.complete_interval();
     draft.choose_edition(None, hanse_core::level::Level::NEWEST);
     Ok(draft)
 }

@@ -1,12 +1,15 @@
 //! All obstacles to the protection of an application, each with its remedy, and the outage and the loss to expect.
 
-use hanse_core::workload::{Consistency, PodSecurity, SOURCE_LABEL, WorkloadSpec};
+use hanse_core::workload::{Consistency, GroupKind, PodSecurity, SOURCE_LABEL, WorkloadSpec};
 use hanse_crds::{FederationStatus, Lease, Member};
-use k8s_openapi::api::{admissionregistration::v1::ValidatingAdmissionPolicy, core::v1::Namespace};
+use k8s_openapi::api::{
+    admissionregistration::v1::ValidatingAdmissionPolicy,
+    core::v1::{Namespace, Node},
+};
 use kube::{Api, Client, ResourceExt as _, api::ListParams};
 use serde_json::{Value, json};
 
-use super::find::Found;
+use super::find::{Found, title};
 use crate::{
     failure::{Asked, Failure},
     federation,
@@ -28,15 +31,20 @@ const USUAL_GROUPS: [&str; 10] = [
 ];
 
 /// The seconds from a power loss until the containers start elsewhere, without the patience, with the default lease of 5 s.
-const WITH_HARD_STOP: u64 = 15;
+const WITH_HARD_STOP: u64 = 20;
 const WITHOUT_DATA: u64 = 5;
 /// Without a hard stop, the successor also waits for the grace period of the old pods.
 const BESIDE_THE_GRACE_PERIOD: u64 = 25;
+
+const SAMPLED_NODES: u32 = 100;
 
 /// The facts about this cluster and its federation. A fact that the user may not read is `None`.
 pub(super) struct Setting {
     namespace: String,
     is_labelled: Option<bool>,
+    is_restricted: bool,
+    /// Whether its nodes give each pod `SELinux` categories of its own.
+    separates_pods: bool,
     has_policy: Option<bool>,
     voters: usize,
     clusters: Vec<Cluster>,
@@ -83,14 +91,19 @@ impl Setting {
                 has_gateway: status.gateway.is_some(),
             })
         });
+        let has_label = |name: &str, value: &str| {
+            found
+                .as_ref()
+                .is_ok_and(|found| found.labels().get(name).is_some_and(|own| own == value))
+        };
         Ok(Self {
             namespace: namespace.to_owned(),
-            is_labelled: found.ok().map(|found| {
-                found
-                    .labels()
-                    .get(SOURCE_LABEL)
-                    .is_some_and(|value| value == "allowed")
-            }),
+            is_labelled: found
+                .as_ref()
+                .ok()
+                .map(|_| has_label(SOURCE_LABEL, "allowed")),
+            is_restricted: has_label("pod-security.kubernetes.io/enforce", "restricted"),
+            separates_pods: has_bottlerocket(client).await,
             has_policy: policies.ok().map(|listed| {
                 listed
                     .iter()
@@ -100,6 +113,31 @@ impl Setting {
             clusters: clusters.collect(),
         })
     }
+
+    /// Why a mover would harm the running application here.
+    pub(super) fn danger(&self, draft: &WorkloadSpec) -> Option<String> {
+        let object = draft
+            .lacks_selinux_level()
+            .filter(|_| self.separates_pods)?;
+        Some(clean(&format!(
+            "on Bottlerocket nodes, a mover would relabel the volumes of {object} for itself: give its pods a \
+             `securityContext.seLinuxOptions.level`, such as 's0:c100,c200'"
+        )))
+    }
+}
+
+/// EKS Auto Mode also runs this system.
+async fn has_bottlerocket(client: &Client) -> bool {
+    let (nodes, some) = (
+        Api::<Node>::all(client.clone()),
+        ListParams::default().limit(SAMPLED_NODES),
+    );
+    let listed = federation::answer(Asked::of("list", "nodes"), nodes.list(&some)).await;
+    let mut systems = listed
+        .into_iter()
+        .flatten()
+        .filter_map(|node| node.status?.node_info);
+    systems.any(|system| system.os_image.contains("Bottlerocket"))
 }
 
 /// The whole advice. `written` is the workload's `spec`.
@@ -126,7 +164,7 @@ pub(super) fn text(
             found
                 .left_behind
                 .iter()
-                .map(|object| left_behind(object))
+                .map(|object| left_behind(object, draft))
                 .collect(),
         ),
         (
@@ -148,9 +186,13 @@ pub(super) fn text(
     text
 }
 
-fn left_behind(object: &str) -> String {
+fn left_behind(object: &Value, draft: &WorkloadSpec) -> String {
+    let title = title(object);
+    if GroupKind::of(object).is_database() && draft.database().is_none() {
+        return format!("{title} is replicated only with fences: add --restart.");
+    }
     format!(
-        "{object} has pods or claims that Hanse can neither stop nor copy. Put it into a workload of its own: see docs/data.md."
+        "{title} has pods or claims that Hanse can neither stop nor copy. Put it into a workload of its own: see docs/data.md."
     )
 }
 
@@ -168,6 +210,15 @@ fn obstacles(
     }
     if setting.has_policy != Some(true) && (draft.data.is_some() || has_roles(found)) {
         lines.push("This cluster needs the chart value `rbac.sources: true`.".to_owned());
+    }
+    for (_, rule) in draft
+        .broken_pod_security()
+        .iter()
+        .filter(|_| setting.is_restricted)
+    {
+        lines.push(format!(
+            "The namespace enforces `restricted`, and the application's pods {rule}."
+        ));
     }
     let hosts: Vec<_> = setting
         .clusters
@@ -238,6 +289,13 @@ fn needs(draft: &WorkloadSpec, found: &Found) -> Vec<String> {
             "the CRDs of these kinds and, like this cluster, the chart value `rbac.extraKinds: {}`",
             json!(rules)
         ));
+    }
+    if let Some(cluster) = draft.database() {
+        lines.push("the operator of CloudNativePG".to_owned());
+        let spec = &cluster.object()["spec"];
+        if !(spec["backup"].is_null() && spec["plugins"].is_null()) {
+            lines.push(clean(&format!("a backup destination of its own for {cluster}, in `spec.overrides` (docs/overrides.md)")));
+        }
     }
     for prerequisite in draft.prerequisites() {
         let alias = if prerequisite.may_have_alias() {
@@ -314,11 +372,16 @@ fn expectations(draft: &WorkloadSpec, written: &Value) -> Vec<String> {
     let Some(data) = &draft.data else {
         return lines;
     };
-    lines.push(format!(
-        "A failover loses the writes of the last {} s, plus the time of one copy.",
-        data.interval().as_secs()
-    ));
-    if data.consistency == Consistency::Live {
+    if draft.database().is_some() {
+        lines.push("A failover loses the commits that the follower has not received, usually of less than a second.".to_owned());
+    }
+    if data.copies_volumes() {
+        lines.push(format!(
+            "A failover loses the writes to volumes of the last {} s, plus the time of one copy.",
+            data.interval().as_secs()
+        ));
+    }
+    if data.copies_volumes() && data.consistency == Consistency::Live {
         lines.push("Its volumes are copied while it writes, so the copy of a database may not open. Add --restart for copies of one moment.".to_owned());
     }
     if draft.has_fences() {

@@ -37,7 +37,7 @@ pub(super) struct Found {
     /// The kinds of its objects.
     pub(super) kinds: Vec<ApiResource>,
     /// The custom objects that run pods or have claims.
-    pub(super) left_behind: Vec<String>,
+    pub(super) left_behind: Vec<Value>,
     /// The disruption budgets that allow no eviction now.
     pub(super) tight_budgets: Vec<String>,
 }
@@ -48,11 +48,13 @@ pub(super) fn title(object: &Value) -> String {
     clean(&format!("{kind} '{name}'"))
 }
 
-/// `None` if no object with pods matches `asked`, or has the name of its release in a label.
+/// `None` if no object with pods matches `asked`, or has the name of its release in a label. Only an application that `restarts`
+/// can have a database, because that needs fences.
 pub(super) async fn application(
     client: &Client,
     namespace: &str,
     asked: Source,
+    restarts: bool,
 ) -> Result<Option<Found>, Failure> {
     let mut sources = vec![asked.clone()];
     for (label, name) in NAME_LABELS
@@ -65,19 +67,28 @@ pub(super) async fn application(
         sources.push(source);
     }
     for source in sources {
+        let database = built_in("postgresql.cnpg.io", "Cluster");
+        let databases = selected(client, Some(namespace), &database, &source).await;
+        let mut runs = restarts && databases.is_ok_and(|found| !found.is_empty());
         for kind in ["Deployment", "StatefulSet", "DaemonSet"] {
-            if !selected(client, Some(namespace), &built_in("apps", kind), &source)
-                .await?
-                .is_empty()
-            {
-                return select(client, namespace, source).await.map(Some);
-            }
+            runs = runs
+                || !selected(client, Some(namespace), &built_in("apps", kind), &source)
+                    .await?
+                    .is_empty();
+        }
+        if runs {
+            return select(client, namespace, source, restarts).await.map(Some);
         }
     }
     Ok(None)
 }
 
-async fn select(client: &Client, namespace: &str, source: Source) -> Result<Found, Failure> {
+async fn select(
+    client: &Client,
+    namespace: &str,
+    source: Source,
+    restarts: bool,
+) -> Result<Found, Failure> {
     let discovery = Discovery::new(client.clone()).run_aggregated();
     let discovery = federation::answer(Asked::of("list", "apis"), discovery).await?;
     let (mut selection, mut kinds, mut tight_budgets) =
@@ -122,8 +133,10 @@ async fn select(client: &Client, namespace: &str, source: Source) -> Result<Foun
             }
         }
     }
+    if restarts {
+        selection.take_database(&[]);
+    }
     let left_behind = selection.leave_owners_behind(&owners(client, namespace).await?);
-    kinds.retain(|kind| left_behind.iter().all(|object| object["kind"] != kind.kind));
     let mut asked = BTreeSet::new();
     while let Some(id) = selection
         .missing()
@@ -138,11 +151,18 @@ async fn select(client: &Client, namespace: &str, source: Source) -> Result<Foun
         }
         asked.insert(id);
     }
+    let capture = selection.capture_whole();
+    kinds.retain(|kind| {
+        capture
+            .manifests
+            .iter()
+            .any(|object| object["kind"] == kind.kind)
+    });
     Ok(Found {
         source,
-        capture: selection.capture_whole(),
+        capture,
         kinds,
-        left_behind: left_behind.iter().map(title).collect(),
+        left_behind,
         tight_budgets,
     })
 }
