@@ -171,6 +171,18 @@ async fn a_whole_release_has_100_sound_copies_and_outlasts_its_nodes() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, PostgreSQL and unbound: `.ci/run applications` runs it"]
+async fn a_release_with_cloudnative_pg_is_protected_in_place() -> Result<()> {
+    let outcomes = Box::pin(data::in_place::run()).await?;
+    for by_event in outcomes.values() {
+        for event in ["upgrade", "return", "deletion"] {
+            assert_eq!(by_event[event].lost_writes, 0, "{event}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd, WordPress, MariaDB and unbound: `.ci/run applications` runs it"]
 async fn the_blog_starts_only_on_a_whole_copy() -> Result<()> {
     let by_event = &Box::pin(data::blog::run()).await?[data::BLOG.name];

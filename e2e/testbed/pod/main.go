@@ -15,6 +15,7 @@
 //
 // Instead of KIND ADDR, write and list also take "shop URL [DNS]": a store of the web tier, whose name the server DNS resolves.
 // "blog URL [DNS]" is the WordPress of examples/blog, which gets ten writes a second. WORDPRESS_PASSWORD has the password of its admin.
+// With IS_INIT=true, each job fails unless it is process 1, as s6-overlay does.
 package main
 
 import (
@@ -39,6 +40,9 @@ import (
 func main() {
 	if len(os.Args) < 2 {
 		log.Fatal("usage: pod pause|serve|count|tick|lines|get|load|files|write|list|shop|train [ARGUMENTS]")
+	}
+	if os.Getenv("IS_INIT") == "true" && os.Getpid() != 1 {
+		log.Fatal("this program must be process 1")
 	}
 	switch os.Args[1] {
 	case "pause":

@@ -1,6 +1,6 @@
 //! Three clusters with gateways, `CloudNativePG`, the grants of `docs/data.md`, and the two examples.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
 use futures::future::try_join_all;
@@ -17,7 +17,7 @@ use crate::{
 /// Each resync uses up the volumes of a copy.
 const VOLUMES: usize = 10;
 
-const RIGHTS: &str = r#"--set rbac.sources=true --set-json 'rbac.extraKinds=[{"apiGroups": ["postgresql.cnpg.io"], "resources": ["clusters"]}]'"#;
+pub(super) const RIGHTS: &str = r#"--set rbac.sources=true --set-json 'rbac.extraKinds=[{"apiGroups": ["postgresql.cnpg.io"], "resources": ["clusters"]}]'"#;
 
 /// Boots the machines with volumes for the copies, and with the operator of `CloudNativePG` if a store needs it.
 pub(super) async fn boot(name: &str, stores: &[Store]) -> Result<RealFleet> {
@@ -34,24 +34,44 @@ pub(super) async fn boot_with(
         bail!("not run: {obstacle}");
     }
     let has_database = stores.iter().any(|it| it.name == ORDERS.name);
-    let cnpg = workspace::target_dir().join("testbed/cnpg");
     if has_database {
-        let mut build = Command::new(workspace::root().join("e2e/testbed/cnpg/build.sh"));
-        build
-            .arg(&cnpg)
-            .env("KUBECTL", Testbed::ready().await?.kubectl());
-        if !build.status().await?.success() {
-            bail!("failed to build CloudNativePG");
-        }
+        build_database_operator().await?;
     }
     let fleet = RealFleet::start_with(name, &MEMBERS, family, with_two_nodes).await?;
     if has_database {
-        try_join_all(fleet.machines.iter().map(|it| install_operator(it, &cnpg))).await?;
+        install_database_operators(&fleet).await?;
     }
     for machine in &fleet.machines {
         machine.add_volumes(VOLUMES).await?;
     }
     Ok(fleet)
+}
+
+fn database_images() -> PathBuf {
+    workspace::target_dir().join("testbed/cnpg")
+}
+
+pub(super) async fn build_database_operator() -> Result<()> {
+    let mut build = Command::new(workspace::root().join("e2e/testbed/cnpg/build.sh"));
+    build
+        .arg(database_images())
+        .env("KUBECTL", Testbed::ready().await?.kubectl());
+    if !build.status().await?.success() {
+        bail!("failed to build CloudNativePG");
+    }
+    Ok(())
+}
+
+pub(super) async fn install_database_operators(fleet: &RealFleet) -> Result<()> {
+    let images = database_images();
+    try_join_all(
+        fleet
+            .machines
+            .iter()
+            .map(|machine| install_operator(machine, &images)),
+    )
+    .await?;
+    Ok(())
 }
 
 pub(super) async fn start(stores: &[Store]) -> Result<RealFleet> {

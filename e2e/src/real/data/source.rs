@@ -121,6 +121,7 @@ pub async fn run() -> Result<Outcomes> {
         "the deletion has restarted the application"
     );
     drop(client);
+    Box::pin(drill.try_fences_on_an_init_system()).await?;
     Box::pin(drill.wrap_with_data()).await?;
     drill.fleet.end().await?;
     Ok(drill.outcomes)
@@ -128,7 +129,15 @@ pub async fn run() -> Result<Outcomes> {
 
 /// Returns the witness and the name servers outside the clusters, which end when they are dropped.
 pub(super) async fn install_with_a_witness(fleet: &RealFleet) -> Result<(Process, [Process; 2])> {
-    install::in_each_cluster(fleet, ["amber"; 3], VALUES).await?;
+    install_with_values(fleet, "").await
+}
+
+/// The same with more flags for Helm.
+pub(super) async fn install_with_values(
+    fleet: &RealFleet,
+    flags: &str,
+) -> Result<(Process, [Process; 2])> {
+    install::in_each_cluster(fleet, ["amber"; 3], &format!("{VALUES} {flags}")).await?;
     let founder = &fleet.machines[0];
     founder
         .shell("kubectl hanse invite --owner amber --witness > invitation.txt")
@@ -236,6 +245,30 @@ impl Drill {
             "the drill has sent unchanged chunks"
         );
         Ok(())
+    }
+
+    /// The application crashes in a shared process namespace, and runs again without a command.
+    async fn try_fences_on_an_init_system(&self) -> Result<()> {
+        self.upgrade("init").await?;
+        let federate = "kubectl -n shop rollout status deployment/wiki --timeout=2m
+            kubectl hanse federate init -n shop --helm-release wiki --restart | kubectl apply -f -";
+        self.shell(SOURCE, federate).await?;
+        await_condition("the status names the failed trial", SOON, async || {
+            let status = self
+                .shell(
+                    SOURCE,
+                    "kubectl -n shop get fwl init -o jsonpath={.status.conditions}",
+                )
+                .await?;
+            ensure!(status.contains("kept crashing with its fence"), "{status}");
+            Ok(())
+        })
+        .await?;
+        let pods = "kubectl -n shop get pods -l app=wiki -o jsonpath='{..initContainers[*].name}{..containerStatuses[*].ready}'";
+        self.await_output(SOURCE, pods, "true").await?;
+        self.shell(SOURCE, "kubectl -n shop delete fwl init --timeout=2m")
+            .await
+            .map(drop)
     }
 
     /// The same chart with a second tier, rendered by `helm template`, which generates another password at each run.

@@ -42,6 +42,8 @@ spec:
           env:
             - name: TITLE
               value: {{ .Values.title | quote }}
+            - name: IS_INIT
+              value: {{ eq .Values.title "init" | quote }}
           envFrom: [{secretRef: {name: wiki-login}}, {secretRef: {name: mail}}]
           readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1}
           {{- if .Values.volume }}
