@@ -163,18 +163,18 @@ spec:
                     - Snapshot
                     type: string
                   driver:
-                    description: '`Volumes` copies the files of all claims at an interval. `CloudNativePG` streams the log of the one `Cluster` in `manifests`.'
+                    description: '`Volumes` copies the files of all claims at an interval. `CloudNativePG` streams the log of the one `Cluster` in `manifests`, and copies the claims beside it as `Volumes` does.'
                     enum:
                     - Volumes
                     - CloudNativePG
                     type: string
                   interval:
-                    description: 'The time between two copies of driver `Volumes`: `1s` to `168h`; default `1m`.'
+                    description: 'The time between two copies of the claims: `1s` to `168h`; default `1m`.'
                     maxLength: 6
                     pattern: ^[0-9]{1,5}[smh]$
                     type: string
                   keep:
-                    description: 'For driver `Volumes`: the older copies that each follower keeps for `kubectl hanse rewind`.'
+                    description: The older copies of the claims that each follower keeps for `kubectl hanse rewind`.
                     properties:
                       daily:
                         description: The number of days, in UTC, whose last copy is kept; at most 31.
