@@ -216,9 +216,25 @@ fn a_copy_on_an_earlier_timeline_outranks_none_on_a_later_timeline() {
 
 #[test]
 fn a_database_is_handed_over_at_the_last_position_of_its_source_whatever_the_clocks_say() {
+    let mut federation = with_database_at_the_last_position(None);
+    assert_eq!(federation.step(), "acme-2 1 (acme-1 is drained)");
+}
+
+#[test]
+fn a_database_with_volumes_also_waits_for_their_last_copy() {
+    let mut federation = with_database_at_the_last_position(Some("5s"));
+    assert_eq!(federation.step(), "");
+    federation.copy("acme-2", 0);
+    federation.amend("acme-2", |copy| copy.position = 100);
+    assert_eq!(federation.step(), "acme-2 1 (acme-1 is drained)");
+}
+
+/// A handover in which the follower has just reached the source's position. With an `interval`, the database has volumes beside it.
+fn with_database_at_the_last_position(interval: Option<&str>) -> Federation {
     let mut federation = Federation::with_followers();
     let row = federation.state.workloads.get_mut(&key()).unwrap();
-    Arc::make_mut(&mut row.spec).data.as_mut().unwrap().driver = DataDriver::CloudNativePG;
+    let rules = Arc::make_mut(&mut row.spec).data.as_mut().unwrap();
+    (rules.driver, rules.interval) = (DataDriver::CloudNativePG, interval.map(str::to_owned));
     federation.copy("acme-2", 4);
     federation.schedule("acme-1", Scheduling::Drained).step();
     federation.in_ledger(State::suppose_removed);
@@ -231,7 +247,7 @@ fn a_database_is_handed_over_at_the_last_position_of_its_source_whatever_the_clo
     federation.amend("acme-2", |copy| {
         (copy.position, copy.complete_for) = (100, None);
     });
-    assert_eq!(federation.step(), "acme-2 1 (acme-1 is drained)");
+    federation
 }
 
 #[test]
