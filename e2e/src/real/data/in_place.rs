@@ -180,7 +180,7 @@ impl Drill {
             .await
     }
 
-    async fn leave_the_shop_plain(&mut self) -> Result<()> {
+    async fn leave_the_shop_plain(&self) -> Result<()> {
         self.shell(SOURCE, "kubectl -n shop delete fwl shop --wait=false")
             .await?;
         await_condition("nothing of Hanse is left", 3 * SOON, async || {
@@ -193,6 +193,9 @@ impl Drill {
         .await?;
         self.deploy_the_shop("--set reader=last --server-side=true")
             .await?;
-        self.judge_the_shop("deletion", false).await
+        // The host name has gone with the workload, so the clients cannot show this.
+        let write = "primary=$(kubectl -n shop get cluster orders -o jsonpath={.status.currentPrimary})
+            kubectl -n shop exec $primary -c postgres -- psql -qAt app -c \"INSERT INTO writes VALUES ('plain') RETURNING id\"";
+        self.await_output(SOURCE, write, "plain").await
     }
 }
