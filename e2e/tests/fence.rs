@@ -7,7 +7,10 @@
 use std::{collections::BTreeMap, fs, path::Path, process::Stdio};
 
 use anyhow::{Context, Result, ensure};
-use hanse_e2e::{Binaries, Fleet, MemberPlan, SOON, Workload, await_condition, yaml};
+use hanse_core::fence::FIRST_ANSWER_WITHIN;
+use hanse_e2e::{
+    Binaries, Fleet, MemberPlan, SOON, Workload, await_condition, hold_condition, yaml,
+};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::Api;
 use serde_json::json;
@@ -62,6 +65,16 @@ async fn a_copy_without_an_operator_ends_before_another_one_starts() -> Result<(
     })
     .await?;
     may_run(binaries.operator(), &settings).await?;
+    // Only a fence that has had a pass freezes. Without a first answer, it would have ended the application by now.
+    hold_condition(
+        "the fence has its first pass",
+        3 * FIRST_ANSWER_WITHIN,
+        async || {
+            ensure!(lines(&starts) == 1, "{} starts", lines(&starts));
+            Ok(())
+        },
+    )
+    .await?;
 
     fleet.operator(&first)?.kill().await?;
     await_condition("the fence freezes the application", SOON, async || {
