@@ -2,6 +2,7 @@
 //! generated Secrets belong to that object.
 
 use hanse_core::data::{CLONED_ANNOTATION, DATABASE_LABEL, Role};
+use hanse_crds::names::WORKLOAD_LABEL;
 use hanse_operator_member::cluster::{CallError, bounded, merging};
 use kube::{
     Api, ResourceExt as _,
@@ -29,7 +30,8 @@ impl Copies<'_> {
         };
         let id = ObjectId::of(cluster, &verified.consent().namespace);
         let (live, epoch) = (self.fetch(&id).await?, epoch.0.to_string());
-        if live.is_null() {
+        // The order covers no `Cluster` of the same name that somebody else has made.
+        if live["metadata"]["labels"][WORKLOAD_LABEL] != verified.key().id() {
             return Ok(false);
         }
         if live["metadata"]["annotations"][CLONED_ANNOTATION] != epoch {
