@@ -105,6 +105,8 @@ pub const INVITATION_ISSUED: &str = "issued";
 pub const INVITATION_REFUSED: &str = "refused";
 /// Key of an invitation request: `true` asks for a rescue file, whose invitation may last a year.
 pub const INVITATION_RESCUE_KEY: &str = "rescue";
+/// Key of an invitation request: `true` asks for an invitation that admits only a witness.
+pub const INVITATION_WITNESS_KEY: &str = "witness";
 
 /// Data key of that `Secret`, written by the CLI: the owner that is invited.
 pub const INVITATION_OWNER_KEY: &str = "owner";

@@ -13,7 +13,7 @@ use clap::Args;
 use hanse_crds::names::{
     DEFAULT_NAMESPACE, INVITATION_ERROR_KEY, INVITATION_EXPIRES_AFTER_KEY, INVITATION_ISSUED,
     INVITATION_KEY, INVITATION_LABEL, INVITATION_OWNER_KEY, INVITATION_REFUSED,
-    INVITATION_REQUESTED, INVITATION_RESCUE_KEY, INVITATION_SECRET_TYPE,
+    INVITATION_REQUESTED, INVITATION_RESCUE_KEY, INVITATION_SECRET_TYPE, INVITATION_WITNESS_KEY,
 };
 use humantime::format_duration;
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
@@ -41,7 +41,7 @@ pub(crate) struct Invite {
     /// Name of the owner the new cluster belongs to.
     #[arg(long, value_name = "NAME", value_parser = dns_label)]
     owner: String,
-    /// Print the command for a witness, which is a voter without a cluster.
+    /// Invite a witness, which is a voter without a cluster. No cluster can use this invitation.
     #[arg(long)]
     witness: bool,
     /// Print a rescue file: an invitation for your own owner that lasts a year, and replaces this cluster's last rescue file.
@@ -96,6 +96,7 @@ fn request(
         owner,
         expires_after,
         rescue,
+        witness,
         ..
     }: &Invite,
 ) -> Secret {
@@ -103,6 +104,7 @@ fn request(
     // `1h 30m` is how it is printed; a machine reads it without the space.
     let expires_after = format_duration(*expires_after).to_string().replace(' ', "");
     let mut data = vec![pair(INVITATION_OWNER_KEY, owner)];
+    data.extend(witness.then(|| pair(INVITATION_WITNESS_KEY, "true")));
     if *rescue {
         data.extend([
             pair(INVITATION_RESCUE_KEY, "true"),

@@ -152,6 +152,9 @@ impl Level {
     /// The third edition: a `Single` runs several pods, its volumes may be on several nodes, and the pods of a source may have fences.
     pub const WHOLE_RELEASES: Self = Self(5);
 
+    /// An invitation may be for a witness alone, and a rescue file admits a cluster only while no cluster of its owner has a lease.
+    pub const NARROW_INVITATIONS: Self = Self(5);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(5);
 

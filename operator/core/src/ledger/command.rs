@@ -126,6 +126,15 @@ pub enum Command {
         /// When it expires, in milliseconds since 1970.
         expires_ms: u64,
     },
+    /// The same for a newcomer that may enter only as a witness.
+    InviteWitness {
+        /// The public half of its key.
+        invitation: PublicKey,
+        /// The owner the witness must be of.
+        owner: OwnerName,
+        /// When it expires, in milliseconds since 1970.
+        expires_ms: u64,
+    },
     /// A newcomer enters. Issued by itself; `proof` is made with the invitation's private key over
     /// [`admission_message`].
     Admit {
@@ -490,6 +499,7 @@ impl Command {
             Self::Judge { .. } | Self::Steer { .. } => (Lane::Member, Level::ROLLOUTS),
             Self::Try { .. } => (Lane::Member, Level::TRIALS),
             Self::AdmitWitness { .. } => (Lane::Member, Level::SOURCES),
+            Self::InviteWitness { .. } => (Lane::Member, Level::NARROW_INVITATIONS),
             Self::Stray { .. } => (Lane::Member, Level::SUCCESSIONS),
             Self::RaiseLevel { .. }
             | Self::SettleTimings { .. }

@@ -387,7 +387,10 @@ impl State {
                 invitation,
                 newcomer,
                 proof,
-            } => self.admit(index, signed, invitation, newcomer, &proof)?,
+            } => {
+                self.may_enter_as_cluster(invitation, &newcomer, &proof)?;
+                self.admit(index, signed, invitation, newcomer, &proof)?;
+            }
             Command::AdmitWitness {
                 invitation,
                 newcomer,
@@ -423,6 +426,11 @@ impl State {
                 owner,
                 expires_ms,
             } => self.invite(signed, issuer, invitation, owner, expires_ms),
+            Command::InviteWitness {
+                invitation,
+                owner,
+                expires_ms,
+            } => self.invite_witness(signed, issuer, invitation, owner, expires_ms),
             Command::Revoke { member } => self.revoke(index, &member),
             Command::Describe {
                 attributes,

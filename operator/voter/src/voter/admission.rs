@@ -55,8 +55,8 @@ pub(super) fn precheck(
             invitation,
             newcomer,
             proof,
-        }
-        | Command::AdmitWitness {
+        } => state.may_enter_as_cluster(invitation, &newcomer, &proof),
+        Command::AdmitWitness {
             invitation,
             newcomer,
             proof,

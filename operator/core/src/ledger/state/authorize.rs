@@ -83,7 +83,7 @@ impl State {
                 format!("members of owner '{}'", key.owner),
             ),
             // Otherwise a member of another owner could bring in a cluster that speaks for this owner.
-            Command::Invite { owner, .. } => Permission::of(
+            Command::Invite { owner, .. } | Command::InviteWitness { owner, .. } => Permission::of(
                 member.owner == *owner || self.may_bring(name, owner),
                 format!("an invitation for owner '{owner}'"),
                 format!("members of owner '{owner}', because it is in the federation already"),

@@ -103,8 +103,25 @@ impl State {
                 owner,
                 expires_ms,
                 proof: vouches.then(|| Arc::new(signed.clone())),
+                is_for_witness: false,
             },
         );
+        Ok(())
+    }
+
+    pub(super) fn invite_witness(
+        &mut self,
+        signed: &SignedCommand,
+        sponsor: MemberName,
+        invitation: PublicKey,
+        owner: OwnerName,
+        expires_ms: u64,
+    ) -> Result<(), Rejection> {
+        self.check_invitations_of(&sponsor, expires_ms, false)?;
+        self.invite(signed, sponsor, invitation, owner, expires_ms)?;
+        if let Some(row) = self.invitations.get_mut(&invitation) {
+            row.is_for_witness = true;
+        }
         Ok(())
     }
 
@@ -195,6 +212,48 @@ impl State {
         Ok(())
     }
 
+    /// [`Self::may_enter`] for a newcomer that is no witness, and so gets the keys to its owner's Secrets.
+    pub fn may_enter_as_cluster(
+        &self,
+        invitation: PublicKey,
+        newcomer: &Newcomer,
+        proof: &Signature,
+    ) -> Result<(), Rejection> {
+        self.may_enter(invitation, newcomer, proof)?;
+        if self
+            .invitations
+            .get(&invitation)
+            .is_some_and(|row| row.is_for_witness)
+        {
+            return Err(Rejection::invalid(
+                "the invitation admits only a witness: for a cluster, run `kubectl hanse invite` without --witness",
+            ));
+        }
+        Ok(())
+    }
+
+    /// A rescue file is for an owner that cannot invite. At any other time, only a thief needs the file.
+    fn check_rescue(&self, invitation: PublicKey, row: &Invitation) -> Result<(), Rejection> {
+        let rescue = self
+            .members
+            .get(&row.sponsor)
+            .and_then(|sponsor| sponsor.trust.rescue);
+        if self.level < Level::NARROW_INVITATIONS
+            || rescue.is_none_or(|rescue| rescue.invitation != invitation)
+        {
+            return Ok(());
+        }
+        let mut members = self.members.iter();
+        match members
+            .find(|(_, it)| it.owner == row.owner && !it.is_witness() && it.lease.is_held())
+        {
+            Some((name, _)) => Err(Rejection::invalid(format!(
+                "a rescue file works only while no cluster of its owner has a lease: run `kubectl hanse invite` in {name}, or stop its operators"
+            ))),
+            None => Ok(()),
+        }
+    }
+
     /// Everything that must hold of a newcomer. Also asked before a command is proposed, so that a stranger is refused
     /// without an entry in the log.
     pub fn may_enter(
@@ -226,6 +285,7 @@ impl State {
                 reason: "the invitation does not cover this newcomer".into(),
             });
         }
+        self.check_rescue(invitation, row)?;
         if let Some((name, _)) = self.member_of(&newcomer.key) {
             return Err(Rejection::Invalid {
                 reason: format!(

@@ -253,6 +253,9 @@ pub struct Invitation {
     /// The command that issued it, if that is to become part of a [`Voucher`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<Arc<SignedCommand>>,
+    /// Whether it admits only a witness.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_for_witness: bool,
 }
 
 /// A workload as its owner last put it.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use hanse_core::{
     command::Command,
     id::{OwnerName, PrivateKey},
+    level::Level,
     slice::Slice,
     state::Outcome,
 };
@@ -42,6 +43,7 @@ const EXPIRY_LIMITS: (Duration, Duration) = (Duration::from_mins(1), Duration::f
 struct Request {
     owner: OwnerName,
     expires_after: Duration,
+    is_for_witness: bool,
 }
 
 /// The answer to a request.
@@ -120,14 +122,23 @@ async fn answer(
     let Request {
         owner,
         expires_after,
+        is_for_witness,
     } = request;
     let key = PrivateKey::from_seed(&cluster.entropy.bytes());
     let expires_after = u64::try_from(expires_after.as_millis()).unwrap_or(u64::MAX);
     let expires_ms = cluster.clock.now_ms().saturating_add(expires_after);
-    let command = Command::Invite {
-        invitation: key.public(),
-        owner: owner.clone(),
-        expires_ms,
+    let command = if is_for_witness && slice.federation.level >= Level::NARROW_INVITATIONS {
+        Command::InviteWitness {
+            invitation: key.public(),
+            owner: owner.clone(),
+            expires_ms,
+        }
+    } else {
+        Command::Invite {
+            invitation: key.public(),
+            owner: owner.clone(),
+            expires_ms,
+        }
     };
     match uplink.propose(command).await.ok()? {
         Outcome::Rejected { rejection } => Some(Answer::Refused(rejection.to_string())),
@@ -164,6 +175,7 @@ fn read(secret: &Secret) -> Result<Request, String> {
     Ok(Request {
         owner,
         expires_after,
+        is_for_witness: text(names::INVITATION_WITNESS_KEY).as_deref() == Some(names::TRUE),
     })
 }
 
@@ -240,6 +252,7 @@ mod tests {
             Ok(Request {
                 owner: "beta".parse().unwrap(),
                 expires_after: Duration::from_secs(seconds),
+                is_for_witness: false,
             })
         };
         assert_eq!(asked(&[("owner", "beta\n")]), request(3600));

@@ -173,6 +173,7 @@ fn open_invitations_are_bounded_and_expired_ones_make_room() {
     let open = |expires_ms| {
         (0..1_000_u16).map(move |n| {
             let invitation = Invitation {
+                is_for_witness: false,
                 sponsor: member("one"),
                 owner: "beta".parse().unwrap(),
                 expires_ms,

@@ -158,3 +158,29 @@ fn a_rescue_file_admits_its_own_owner_for_a_year_until_it_is_replaced_or_used() 
     accepted(ledger.admit(newcomer("spare", "acme", 9), 9));
     assert_eq!(ledger.member("one").trust.rescue, None);
 }
+
+#[test]
+fn a_rescue_file_admits_no_cluster_while_a_cluster_of_its_owner_has_a_lease() {
+    let mut ledger = upgraded_to(Level::NARROW_INVITATIONS);
+    accepted(ledger.invite(1, "acme", NOW_MS + 365 * 24 * 60 * 60 * 1_000));
+    for name in ["one", "four"] {
+        let refusal = rejection(ledger.admit(newcomer("spare", "acme", 9), 9));
+        assert!(refusal.contains("only while no cluster"), "{refusal}");
+        ledger.expire(&[name]);
+    }
+    accepted(ledger.admit(newcomer("spare", "acme", 9), 9));
+}
+
+#[test]
+fn the_invitation_of_a_witness_admits_no_cluster() {
+    let mut ledger = upgraded_to(Level::NARROW_INVITATIONS);
+    let invite = Command::InviteWitness {
+        invitation: key(99).public(),
+        owner: "acme".parse().unwrap(),
+        expires_ms: NOW_MS + 1,
+    };
+    accepted(ledger.ask(1, &invite));
+    let refusal = rejection(ledger.admit(newcomer("thief", "acme", 8), 8));
+    assert!(refusal.contains("only a witness"), "{refusal}");
+    accepted(admit_witness(&mut ledger));
+}
