@@ -63,7 +63,7 @@ async fn check(fleet: &Fleet) -> Result<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "`.ci/run rare` runs it"]
-async fn an_owner_without_a_cluster_undoes_an_edit_and_accepts_a_loss() -> Result<()> {
+async fn an_owner_without_a_cluster_changes_a_workload_and_accepts_a_loss() -> Result<()> {
     let own = [
         MemberPlan::new(HOME),
         MemberPlan::new(SPARE).dials_out_only(),
@@ -105,6 +105,30 @@ async fn an_owner_without_a_cluster_undoes_an_edit_and_accepts_a_loss() -> Resul
     .await?;
     fleet.hanse(SPARE, &["rollout", "undo", "shop/web"]).await?;
     await_image(&fleet, "app:1").await?;
+    let hotfix = r#"[{"op": "replace", "path": "/spec/manifests/0/spec/template/spec/containers/0/image", "value": "app:fix"}]"#;
+    fleet
+        .kubectl(
+            SPARE,
+            &[
+                "-n",
+                "shop",
+                "patch",
+                "fwl",
+                "web",
+                "--type=json",
+                "-p",
+                hotfix,
+            ],
+        )
+        .await?;
+    await_image(&fleet, "app:fix").await?;
+    let namespace = fleet.namespace_in(OTHERS[0], "amber", "shop")?;
+    assert_eq!(
+        fleet
+            .value(OTHERS[0], "secret/login", &namespace, "{.data.password}")
+            .await?,
+        "Zmlyc3Q="
+    );
     // These clusters have no volumes, so the command would wait in vain for a ready primary.
     let _accepting = fleet
         .cli(SPARE, &["accept-loss", "shop/files", "--yes"])?
@@ -120,7 +144,7 @@ async fn an_owner_without_a_cluster_undoes_an_edit_and_accepts_a_loss() -> Resul
 
     fleet.restart(HOME).await?;
     fleet
-        .await_value(HOME, "deployment/web", "shop", IMAGE, "app:1")
+        .await_value(HOME, "deployment/web", "shop", IMAGE, "app:fix")
         .await?;
     fleet.hanse(HOME, &["revoke", SPARE, "--yes"]).await?;
     apply_web(&fleet, "app:3").await?;

@@ -134,6 +134,23 @@ impl WorkloadSpec {
         outcome
     }
 
+    /// Whether each of its values is a placeholder of `stored`, so that the ciphertext of `stored` has all its values.
+    #[must_use]
+    pub fn has_only_placeholders_of(&self, stored: &Self) -> bool {
+        let mut known = Values::default();
+        stored.clone().visit_values(&mut |_, value| {
+            if let Some(name) = value.as_str().and_then(|it| it.strip_prefix(PLACEHOLDER)) {
+                known.0.insert(name.to_owned(), Value::Null);
+            }
+        });
+        let mut has_only = true;
+        self.clone().visit_values(&mut |_, value| {
+            let name = value.as_str().and_then(|it| it.strip_prefix(PLACEHOLDER));
+            has_only &= name.is_some_and(|name| known.0.contains_key(name));
+        });
+        has_only
+    }
+
     /// Replaces each value by `{}`, which every type of Secret accepts in a dry run.
     pub fn withhold_values(&mut self) {
         self.visit_values(&mut |path, value| {
@@ -290,6 +307,17 @@ mod tests {
         sealed.check(&"shop".parse().unwrap()).unwrap();
         sealed.put_values(&values).unwrap();
         assert_eq!(sealed, spec());
+    }
+
+    #[test]
+    fn a_stored_ciphertext_serves_only_its_own_placeholders() {
+        let mut stored = spec();
+        stored.take_values(&Values::default()).unwrap();
+        let mut without_overrides = stored.clone();
+        without_overrides.overrides.clear();
+        assert!(without_overrides.has_only_placeholders_of(&stored));
+        assert!(!stored.has_only_placeholders_of(&without_overrides));
+        assert!(!spec().has_only_placeholders_of(&stored));
     }
 
     #[test]

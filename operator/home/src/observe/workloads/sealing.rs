@@ -33,6 +33,8 @@ struct Draft {
     values: Values,
     /// The stored circle, if its audience still fits.
     circle: Option<CircleRef>,
+    /// Whether the stored ciphertext has values that this cluster cannot open.
+    lacks_values: bool,
 }
 
 impl Draft {
@@ -112,6 +114,9 @@ impl<'a> Sealing<'a> {
         }
         let mut draft = self.without_values(key, spec, Some(stored)).await?;
         if needs_new_key {
+            if draft.lacks_values {
+                return Err(SealError::NoKey);
+            }
             draft.spec.sealed = None;
         }
         self.finish(key, draft).await
@@ -227,6 +232,7 @@ impl<'a> Sealing<'a> {
                 spec,
                 values: Values::default(),
                 circle: None,
+                lacks_values: false,
             });
         }
         let sealed = stored.and_then(|stored| stored.sealed.clone());
@@ -236,6 +242,14 @@ impl<'a> Sealing<'a> {
         };
         if before == Err(SealError::Unanswered) {
             return Err(SealError::Unanswered);
+        }
+        if before == Err(SealError::NoKey)
+            && let Some(stored) = stored.filter(|stored| {
+                spec.has_only_placeholders_of(stored)
+                    && spec.audience(&key.namespace) == stored.audience(&key.namespace)
+            })
+        {
+            return self.with_stored_ciphertext(key, spec, stored);
         }
         // Without the old key a user can still write all values anew.
         let before = before.unwrap_or_default();
@@ -251,9 +265,29 @@ impl<'a> Sealing<'a> {
             spec,
             values,
             circle,
+            lacks_values: false,
         };
         draft.spec.sealed = sealed.filter(|_| still_fits && draft.needs_circle());
         Ok(draft)
+    }
+
+    /// An edit in a cluster without the key, such as a rescue cluster. A host finds each value by its placeholder, wherever that stands.
+    fn with_stored_ciphertext(
+        &self,
+        key: &WorkloadKey,
+        mut spec: WorkloadSpec,
+        stored: &WorkloadSpec,
+    ) -> Result<Draft, SealError> {
+        let stable = self.progress(key).map(|progress| progress.stable);
+        spec.succeed(Some(stored), stable.unwrap_or_else(|| stored.revision()))
+            .map_err(|error| SealError::Refused(error.to_string()))?;
+        spec.sealed.clone_from(&stored.sealed);
+        Ok(Draft {
+            lacks_values: spec.clone().put_values(&Values::default()).is_err(),
+            spec,
+            values: Values::default(),
+            circle: circle_of(key, stored),
+        })
     }
 
     /// Numbers the revision of `spec`, and adds the earlier revisions of `stored`, whose sealed values are `values`.
