@@ -44,7 +44,7 @@ use crate::{
         readiness::Readiness,
     },
     peer::tunnel::Identity,
-    services::{SEEDS_KEY, read_table},
+    services::{SEEDS_KEY, read_callers, read_table},
     settings::gateway::GatewayArguments,
 };
 
@@ -157,7 +157,13 @@ async fn follow_tables(
     loop {
         for key in &changed {
             let table = tables.get(key).and_then(Result::ok);
-            listeners.apply(&key.1, table.as_deref().and_then(read_table));
+            if key.1.contains('.') {
+                listeners.apply(&key.1, table.as_deref().and_then(read_table));
+            } else {
+                router
+                    .callers
+                    .send_replace(table.as_deref().and_then(read_callers));
+            }
         }
         readiness.send_replace(Readiness::default());
         changed = agenda.gather(Duration::ZERO).await;

@@ -72,9 +72,7 @@ async fn a_pod_of_another_namespace_is_refused(fleet: &RealFleet) -> Result<()> 
             .shell("kubectl logs -n hanse-system --selector hanse.dev/gateway")
             .await?;
         ensure!(
-            log.contains(&format!(
-                "refused {address}, which is no pod of the namespace"
-            )),
+            log.contains(&format!("refused {address}, ")),
             "{log}"
         );
         Ok(())

@@ -1,4 +1,4 @@
-//! Connections from the pods of this cluster. Each port of each Service has a listener of its own.
+//! Connections from the pods and the load balancers of this cluster. Each port of each Service has a listener of its own.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,7 +9,7 @@ use std::{
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use hanse_core::{
-    gateway::{Table, client_hash},
+    gateway::{Entry, Table, client_hash},
     id::MemberName,
 };
 use parking_lot::Mutex;
@@ -32,6 +32,9 @@ use crate::peer::tunnel::{Request, Tunnel, tune};
 const MAX_UNKNOWN_CALLERS: usize = 1_024;
 const CALLER_KNOWN_WITHIN: Duration = Duration::from_secs(3);
 
+/// The most addresses outside the cluster's pods that are remembered. Behind kube-proxy, these are the addresses of nodes.
+const MAX_OUTSIDERS: usize = 16_384;
+
 /// The time after which the next host is tried as well: three round trips between continents.
 const NEXT_HOST_AFTER: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -46,7 +49,14 @@ pub(super) struct Listeners {
     /// By the name of the table's `ConfigMap`.
     tables: BTreeMap<String, watch::Sender<Arc<Table>>>,
     ports: BTreeMap<u16, Listener>,
-    unknown_callers: Arc<Semaphore>,
+    unknown_callers: Arc<UnknownCallers>,
+}
+
+/// The callers that are in no list of pods.
+struct UnknownCallers {
+    waiting: Semaphore,
+    /// The addresses that have stayed unknown for [`CALLER_KNOWN_WITHIN`], and so belong to no pod.
+    outsiders: Mutex<BTreeSet<IpAddr>>,
 }
 
 struct Listener {
@@ -66,7 +76,7 @@ struct Target {
     router: Arc<Router>,
     slot: Slot,
     request: Request,
-    unknown_callers: Arc<Semaphore>,
+    unknown_callers: Arc<UnknownCallers>,
     warned: Mutex<Option<Instant>>,
 }
 
@@ -77,7 +87,10 @@ impl Listeners {
             address,
             tables: BTreeMap::new(),
             ports: BTreeMap::new(),
-            unknown_callers: Semaphore::new(MAX_UNKNOWN_CALLERS).into(),
+            unknown_callers: Arc::new(UnknownCallers {
+                waiting: Semaphore::new(MAX_UNKNOWN_CALLERS),
+                outsiders: Mutex::default(),
+            }),
         }
     }
 
@@ -180,10 +193,10 @@ impl Target {
     async fn forward(&self, pod: TcpStream, caller: IpAddr) {
         let count = |outcome| self.router.metrics.count(Direction::Outbound, outcome);
         let (mut slot, service) = (self.slot.clone(), &self.request.service);
-        if !self.is_tenant(caller).await {
+        if !self.admits(caller).await {
             count(Outcome::Denied);
             self.warn(&format!(
-                "refused {caller}, which is no pod of the namespace"
+                "refused {caller}, which is a guest, or which the Service and its NetworkPolicies do not admit"
             ));
             return reset(pod);
         }
@@ -217,16 +230,50 @@ impl Target {
         relay(pod, tunnel, withdrawn).await;
     }
 
-    async fn is_tenant(&self, caller: IpAddr) -> bool {
-        if self.slot.current().callers.contains(&caller) {
-            return true;
+    fn entry(&self, caller: IpAddr) -> Entry {
+        let table = self.slot.current();
+        if table.callers.contains(&caller) {
+            return Entry::Granted;
         }
-        let Ok(_waiting) = self.unknown_callers.try_acquire() else {
+        let ports = table.forwards.get(&self.request.service);
+        let forward = ports.and_then(|ports| ports.get(self.request.port.as_ref()?));
+        match forward.zip(self.router.callers.borrow().as_ref()) {
+            Some((forward, callers)) => forward.admitted.entry(caller, callers),
+            None => Entry::Denied,
+        }
+    }
+
+    /// A caller that is not admitted may be a new pod, so it waits for newer lists.
+    async fn admits(&self, caller: IpAddr) -> bool {
+        let (mut tables, mut callers) = (self.slot.table.clone(), self.router.callers.subscribe());
+        let outsiders = &self.unknown_callers.outsiders;
+        match self.entry(caller) {
+            Entry::Granted => return true,
+            Entry::UnlessGuest if outsiders.lock().contains(&caller) => return true,
+            _ => {}
+        }
+        let Ok(_waiting) = self.unknown_callers.waiting.try_acquire() else {
             return false;
         };
-        let mut tables = self.slot.table.clone();
-        let known = tables.wait_for(|table| table.callers.contains(&caller));
-        matches!(timeout(CALLER_KNOWN_WITHIN, known).await, Ok(Ok(_)))
+        let granted = async {
+            while self.entry(caller) != Entry::Granted {
+                tokio::select! {
+                    changed = tables.changed() => changed?,
+                    changed = callers.changed() => changed?,
+                }
+            }
+            Ok::<_, watch::error::RecvError>(())
+        };
+        if let Ok(result) = timeout(CALLER_KNOWN_WITHIN, granted).await {
+            return result.is_ok();
+        }
+        let is_outsider = self.entry(caller) == Entry::UnlessGuest;
+        let mut outsiders = outsiders.lock();
+        if outsiders.len() >= MAX_OUTSIDERS {
+            outsiders.pop_first();
+        }
+        outsiders.extend(is_outsider.then_some(caller));
+        is_outsider
     }
 
     /// Calls the hosts in turn. A slow host keeps its chance while the next host is called.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io, net::SocketAddr, sync::Arc, time::Duration};
 
-use hanse_core::gateway::{Table, Tenant, sort_for_client};
+use hanse_core::gateway::{Callers, Table, Tenant, sort_for_client};
 use parking_lot::Mutex;
 use prometheus::{IntGauge, Registry};
 use tokio::{
@@ -35,6 +35,8 @@ pub(super) struct Router {
     /// `None` until the operator has written the key.
     pub(super) identity: watch::Sender<Option<Arc<Identity>>>,
     pub(super) tenants: Mutex<BTreeMap<Tenant, Slot>>,
+    /// The pods of this cluster; `None` while only tenants may call.
+    pub(super) callers: watch::Sender<Option<Callers>>,
     pub(super) metrics: Metrics,
     connections: Arc<Semaphore>,
 }
@@ -95,6 +97,7 @@ impl Router {
         Ok(Self {
             identity: watch::Sender::new(None),
             tenants: Mutex::default(),
+            callers: watch::Sender::new(None),
             metrics: Metrics::register(registry)?,
             connections: Semaphore::new(MAX_CONNECTIONS as usize).into(),
         })

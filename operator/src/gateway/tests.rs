@@ -18,6 +18,7 @@ struct Node {
     address: SocketAddr,
     /// For pods.
     entry: SocketAddr,
+    router: Arc<Router>,
 }
 
 impl Node {
@@ -32,7 +33,8 @@ impl Node {
         tokio::spawn(inbound::serve(router.clone(), peers));
         Self {
             number,
-            listeners: Listeners::new(router, ip),
+            listeners: Listeners::new(router.clone(), ip),
+            router,
             address,
             entry,
         }
@@ -212,5 +214,23 @@ async fn a_client_with_session_affinity_reaches_one_pod_of_four_in_two_hosts() {
             names.insert(greeting(&caller).await.unwrap().0);
         }
         assert_eq!(names.len(), pods);
+    }
+}
+
+#[tokio::test]
+async fn a_pod_of_another_namespace_is_forwarded_and_a_guest_is_not() {
+    let (mut caller, host) = pair().await;
+    let mut table = json!(caller.table(&[&host], &[&host], None));
+    table["callers"] = json!([]);
+    table["forwards"]["db"][""]["admitted"] = json!({"isOpen": true, "isExposed": true});
+    caller.apply(serde_json::from_value(table).unwrap());
+    for (list, expected) in [("own", Ok(2)), ("guests", Err(ErrorKind::ConnectionReset))] {
+        let callers = serde_json::from_value(json!({list: ["127.0.0.1"], "hasGuests": true}));
+        caller.router.callers.send_replace(Some(callers.unwrap()));
+        assert_eq!(
+            greeting(&caller).await.map(|(name, _)| name),
+            expected,
+            "{list}"
+        );
     }
 }

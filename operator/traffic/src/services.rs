@@ -16,7 +16,7 @@ mod views;
 mod watches;
 
 use futures::future::BoxFuture;
-use hanse_core::gateway::Table;
+use hanse_core::gateway::{Callers, Table};
 use hanse_operator_member::{
     cluster::{Cluster, terms::Terms},
     settings::gateway::GatewaySettings,
@@ -32,6 +32,15 @@ pub const SEEDS_KEY: &str = "seeds";
 
 /// The key of a table in its `ConfigMap`.
 const TABLE_KEY: &str = "table";
+
+/// The key of the cluster's pods in their `ConfigMap`.
+const CALLERS_KEY: &str = "callers";
+
+/// `None` for the `ConfigMap` of a table, and while no table admits callers from outside its namespace.
+#[must_use]
+pub fn read_callers(config_map: &ConfigMap) -> Option<Callers> {
+    serde_json::from_str(config_map.data.as_ref()?.get(CALLERS_KEY)?).ok()
+}
 
 #[must_use]
 pub fn read_table(config_map: &ConfigMap) -> Option<Table> {

@@ -8,6 +8,7 @@
 //! The members that host workloads of one [`Tenant`] and have a [`Gateway`] forward TCP connections to that tenant's Services.
 
 mod balance;
+mod callers;
 mod export;
 mod headless;
 mod ports;
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     balance::{Balance, client_hash, sort_for_client},
+    callers::{Admitted, Callers, Entry, MAX_CALLERS, Neighbour},
     export::Export,
     headless::Addressing,
     ports::{LISTEN_PORTS, ListenPorts},

@@ -1,5 +1,6 @@
 //! One round brings the table, the stand-in Services and the `EndpointSlice`s of one namespace up to date.
 
+mod callers;
 mod stand_ins;
 
 use std::{
@@ -9,7 +10,7 @@ use std::{
 };
 
 use hanse_core::{
-    gateway::{Addressing, Forward, ListenPorts, Table, View},
+    gateway::{Addressing, Admitted, Forward, ListenPorts, Table, View},
     grant::guest_namespace,
     workload::GATEWAY_LABEL,
 };
@@ -34,7 +35,7 @@ use kube::{
 use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::{sync::Notify, time::sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
@@ -64,6 +65,9 @@ pub(super) struct Rounds<'a> {
     ports: Mutex<ListenPorts>,
     /// The last cluster IP of each Service, by namespace. A stand-in asks for it, because pods have it in their DNS caches.
     cluster_ips: Mutex<BTreeMap<String, BTreeMap<String, String>>>,
+    dependents: Mutex<callers::Dependents>,
+    /// Signals that a further table needs the list of pods.
+    needs_callers: Notify,
 }
 
 impl<'a> Rounds<'a> {
@@ -81,6 +85,8 @@ impl<'a> Rounds<'a> {
             views,
             ports: Mutex::default(),
             cluster_ips: Mutex::default(),
+            dependents: Mutex::default(),
+            needs_callers: Notify::new(),
         }
     }
 
@@ -109,6 +115,8 @@ impl<'a> Rounds<'a> {
         tokio::join!(
             self.agenda.work(ROUNDS, stop, round),
             self.follow_objects(),
+            self.follow_callers(),
+            self.follow_edits(),
             self.follow_withdrawals()
         );
     }
@@ -166,7 +174,8 @@ impl<'a> Rounds<'a> {
         if stored.is_none() {
             self.check_namespace(namespace, &view).await?;
         }
-        let (table, withheld) = self.table(namespace, view, stored.as_ref());
+        let (mut table, withheld) = self.table(namespace, view, stored.as_ref());
+        self.admit_callers(namespace, &mut table);
         if stored.as_ref() != Some(&table)
             && let Err(error) = self.store(namespace, &table).await
         {
@@ -238,7 +247,7 @@ impl<'a> Rounds<'a> {
             // Pods that failed a gate are still better than no pods.
             let is_withdrawn = !service.hosts.is_empty()
                 && self.cluster.withdrawn.borrow().contains(&service.workload);
-            // The gateway refuses callers from outside. The terminating pod of a `Single` must not keep callers from its successor.
+            // The gateway hides the address of a caller from outside. The terminating pod of a `Single` must not keep callers from its successor.
             let live = self
                 .watches
                 .services
@@ -265,7 +274,11 @@ impl<'a> Rounds<'a> {
                     withheld.insert(name.clone());
                     backends.clear();
                 }
-                let forward = Forward { listen, backends };
+                let forward = Forward {
+                    listen,
+                    backends,
+                    admitted: Admitted::default(),
+                };
                 forwards
                     .entry(name.clone())
                     .or_default()
@@ -300,6 +313,7 @@ impl<'a> Rounds<'a> {
             self.delete::<ConfigMap>(&table).await?;
         }
         self.ports.lock().release(namespace, |_| false);
+        self.dependents.lock().forget(namespace);
         Ok(())
     }
 

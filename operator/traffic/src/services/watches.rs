@@ -10,8 +10,9 @@ use hanse_operator_member::cluster::{
     watching,
 };
 use k8s_openapi::api::{
-    core::v1::{ConfigMap, Pod, Service},
+    core::v1::{ConfigMap, Namespace, Pod, Service},
     discovery::v1::EndpointSlice,
+    networking::v1::NetworkPolicy,
 };
 use kube::{Api, Client, Resource, core::ObjectMeta};
 use serde::{Deserialize, Deserializer};
@@ -29,6 +30,18 @@ pub(super) struct PodAddress {
     spec: PodSpec,
     #[serde(default)]
     status: PodStatus,
+}
+
+impl PodAddress {
+    /// A pod in the host's network has none: it shares its address with the node and other tenants.
+    pub(super) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let own = self
+            .status
+            .pod_ips
+            .iter()
+            .filter(|_| !self.spec.host_network);
+        own.map(|it| it.ip)
+    }
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -54,9 +67,6 @@ struct PodIp {
 fn slim<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
     let mut metadata = ObjectMeta::deserialize(deserializer)?;
     (metadata.annotations, metadata.owner_references) = (None, None);
-    metadata
-        .labels
-        .take_if(|it| !it.contains_key(GATEWAY_LABEL));
     Ok(metadata)
 }
 
@@ -78,6 +88,8 @@ pub(super) struct Watches {
     /// The operator's namespace.
     pub(super) namespace: String,
     pub(super) pods: Watched<PodAddress>,
+    pub(super) namespaces: Watched<Namespace, Text>,
+    pub(super) policies: Watched<NetworkPolicy, Text>,
     /// The Services of workloads, and the stand-ins.
     pub(super) services: Watched<Service, Text>,
     /// Their `EndpointSlice`s, which get the labels of their Service.
@@ -93,6 +105,8 @@ impl Watches {
             name: name.to_owned(),
             namespace: namespace.to_owned(),
             pods: Watched::default(),
+            namespaces: Watched::default(),
+            policies: Watched::default(),
             services: Watched::default(),
             slices: Watched::default(),
             tables: Watched::default(),
@@ -110,6 +124,8 @@ impl Watches {
         let own = watching().fields(&format!("metadata.name={name}"));
         tokio::join!(
             self.pods.keep(Api::all(client()), running, stop),
+            self.namespaces.keep(Api::all(client()), watching(), stop),
+            self.policies.keep(Api::all(client()), watching(), stop),
             self.services.keep(Api::all(client()), of_workloads(), stop),
             self.slices.keep(Api::all(client()), of_workloads(), stop),
             self.tables
@@ -121,6 +137,8 @@ impl Watches {
 
     pub(super) async fn completed(&self) {
         self.pods.completed().await;
+        self.namespaces.completed().await;
+        self.policies.completed().await;
         self.services.completed().await;
         self.slices.completed().await;
         self.tables.completed().await;
@@ -130,18 +148,16 @@ impl Watches {
     /// Marks each object on `agenda`, now and whenever it changes.
     pub(super) fn tell(&self, agenda: &Agenda<ObjectKey>) {
         self.pods.tell(agenda);
+        self.policies.tell(agenda);
         self.services.tell(agenda);
         self.slices.tell(agenda);
         self.tables.tell(agenda);
     }
 
-    /// The addresses of the pods in `namespace`. A pod in the host's network shares its address with the node and other tenants.
+    /// The addresses of the pods in `namespace`.
     pub(super) fn addresses_in(&self, namespace: &str) -> BTreeSet<IpAddr> {
         let pods = self.pods.in_namespace(namespace);
-        pods.iter()
-            .filter(|pod| !pod.spec.host_network)
-            .flat_map(|pod| pod.status.pod_ips.iter().map(|it| it.ip))
-            .collect()
+        pods.iter().flat_map(|pod| pod.addresses()).collect()
     }
 
     /// The primary addresses of the ready gateway pods.

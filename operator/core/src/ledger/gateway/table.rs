@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Addressing, Balance, Export, Gateway, Peers, Tenant, headless::proxy_name};
+use super::{Addressing, Admitted, Balance, Export, Gateway, Peers, Tenant, headless::proxy_name};
 use crate::{
     id::{MemberName, PublicKey, WorkloadKey},
     json::Json,
@@ -179,6 +179,9 @@ pub struct Forward {
     /// Its ready pods in this member.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backends: Vec<SocketAddr>,
+    /// Its callers besides the tenant's pods.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub admitted: Admitted,
 }
 
 /// All that a gateway knows about one tenant.
@@ -187,7 +190,7 @@ pub struct Forward {
 pub struct Table {
     /// The facts from the ledger.
     pub view: View,
-    /// The addresses of the tenant's pods in this member. No other address may call.
+    /// The addresses of the tenant's pods in this member. They may call every port.
     pub callers: BTreeSet<IpAddr>,
     /// By Service and name of the port.
     pub forwards: BTreeMap<String, BTreeMap<String, Forward>>,

@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{LocalService, Manifest, WorkloadSpec, services::ENDPOINTS_ANNOTATION};
+use super::{
+    LocalService, Manifest, WorkloadSpec,
+    services::{ENDPOINTS_ANNOTATION, selects},
+};
 use crate::{json::Json, level::Level};
 
 /// The label of gateway pods. A `NetworkPolicy` that names it is taken to let them pass.
@@ -87,8 +90,8 @@ impl WorkloadSpec {
         warnings
     }
 
-    /// The names of the forwarded Services that need no local endpoint beside a gateway. A gateway refuses callers from outside the
-    /// namespace, such as load balancers, Ingress controllers and the API server, and a `NetworkPolicy` may refuse the gateway.
+    /// The names of the forwarded Services that need no local endpoint beside a gateway. A gateway hides the address of a
+    /// caller from outside the cluster, and a `NetworkPolicy` may refuse the gateway.
     pub(crate) fn services_left_to_gateways(&self) -> Vec<String> {
         if self.manifests.iter().any(may_block_gateways) {
             return Vec::new();
@@ -98,8 +101,23 @@ impl WorkloadSpec {
             .into_iter()
             .map(|(service, _)| service.name)
             .collect();
-        names.retain(|name| !self.manifests.iter().any(|it| exposes(it, name)));
+        names.retain(|name| !self.exposes_service(name));
         names
+    }
+
+    /// The manifests whose pods are behind the Service `name`.
+    pub(crate) fn behind_service(&self, name: &str) -> impl Iterator<Item = &Manifest> {
+        let service = self
+            .manifests
+            .iter()
+            .find(|it| it.group_kind().is("", "Service") && it.name == name);
+        let backends = self.manifests.iter();
+        backends.filter(move |backend| service.is_some_and(|service| selects(service, backend)))
+    }
+
+    /// Whether the Service `name` has callers from outside the cluster.
+    pub(crate) fn exposes_service(&self, name: &str) -> bool {
+        self.manifests.iter().any(|it| exposes(it, name))
     }
 
     /// With the annotation, a Service is either local or left to a service mesh.

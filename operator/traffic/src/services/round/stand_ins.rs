@@ -78,7 +78,7 @@ impl Rounds<'_> {
             // A `Single` that arrives keeps the way through the gateway, which learns of its pod sooner than kube-proxy does.
             let key = (namespace.to_owned(), objects::slice_name(name));
             let is_arriving = table.awaits_pod(name) && self.watches.slices.get(&key).is_some();
-            // The gateway refuses clients from outside, so it must not join local pods that still serve.
+            // The gateway hides the addresses of clients from outside, so it must not join local pods that still serve.
             let slice = if !(table.needs_gateway(name) || is_arriving) || withheld.contains(name) {
                 None
             } else if service.addressing == Addressing::Headless {

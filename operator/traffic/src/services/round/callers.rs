@@ -1,0 +1,229 @@
+//! The callers from outside a tenant's namespace: the list of this cluster's pods, and the callers that each port admits.
+
+use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
+
+use hanse_core::{
+    command::Command,
+    gateway::{Addressing, Admitted, Callers, MAX_CALLERS, Neighbour, Table},
+    id::WorkloadKey,
+    json::Json,
+    slice::Slice,
+    workload::{GATEWAY_LABEL, WorkloadSpec},
+};
+use hanse_crds::names;
+use hanse_operator_member::cluster::Failures;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::ResourceExt as _;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::Rounds;
+use crate::services::CALLERS_KEY;
+
+/// The least time between two writes of the list. A gateway lets an unknown caller wait for 3 s.
+const PACE: Duration = Duration::from_secs(1);
+
+/// The namespaces whose tables depend on objects outside the namespace.
+#[derive(Default)]
+pub(super) struct Dependents {
+    /// These tables admit callers from outside, and so need the list of pods.
+    admitting: BTreeSet<String>,
+    /// These tables have a `NetworkPolicy` that selects pods of other namespaces.
+    selecting: BTreeSet<String>,
+}
+
+impl Dependents {
+    pub(super) fn forget(&mut self, namespace: &str) {
+        self.admitting.remove(namespace);
+        self.selecting.remove(namespace);
+    }
+}
+
+fn is_guests(namespace: &Namespace) -> bool {
+    namespace.labels().contains_key(names::GUEST_LABEL)
+}
+
+/// The workload's specification, and whether its objects are in this cluster.
+fn spec_of(slice: &Slice, key: &WorkloadKey) -> Option<(Arc<WorkloadSpec>, bool)> {
+    let placement = slice.placements.get(key);
+    if let Some(owned) = slice.workload(key) {
+        return Some((owned.spec.clone(), placement.is_some()));
+    }
+    match placement?.proof.read().ok()? {
+        Command::PutWorkload { spec, .. } => Some((spec.into(), true)),
+        _ => None,
+    }
+}
+
+impl Rounds<'_> {
+    /// Gives each port without a local pod the callers that its pods would admit here.
+    pub(super) fn admit_callers(&self, namespace: &str, table: &mut Table) {
+        let Some(slice) = self.uplink.slice().borrow().clone() else {
+            return;
+        };
+        let local = self.watches.policies.in_namespace(namespace);
+        let mut is_selecting = false;
+        let mut select = |accepts: &dyn Fn(&Neighbour<'_>) -> bool| {
+            is_selecting = true;
+            self.own_pods(accepts)
+        };
+        for (name, service) in &table.view.services {
+            // kube-proxy may still send callers to the gateway while the pod of a `Single` arrives.
+            let is_forwarded = table.needs_gateway(name)
+                || table.awaits_pod(name)
+                || self.leads_to_gateway(namespace, name);
+            let Some((spec, is_here)) = is_forwarded
+                .then(|| spec_of(&slice, &service.workload))
+                .flatten()
+            else {
+                continue;
+            };
+            let mut policies: Vec<Value> = local.iter().map(|policy| json!(policy)).collect();
+            let absent = spec
+                .manifests
+                .iter()
+                .filter(|it| !is_here && it.kind == "NetworkPolicy");
+            policies.extend(absent.map(|manifest| Value::from(manifest.object())));
+            let written = match &service.addressing {
+                Addressing::Proxy { service, .. } => service,
+                _ => name,
+            };
+            for port in &service.shape.ports {
+                if let Some(forward) = table
+                    .forwards
+                    .get_mut(name)
+                    .and_then(|it| it.get_mut(&port.name))
+                {
+                    forward.admitted = Admitted::of((&spec, written), port, &policies, &mut select);
+                }
+            }
+        }
+        let mut forwards = table.forwards.values().flat_map(|ports| ports.values());
+        let is_admitting = forwards.any(|forward| forward.admitted != Admitted::default());
+        let mut dependents = self.dependents.lock();
+        if is_admitting && !dependents.admitting.contains(namespace) {
+            self.needs_callers.notify_one();
+        }
+        dependents.forget(namespace);
+        dependents
+            .admitting
+            .extend(is_admitting.then(|| namespace.to_owned()));
+        dependents
+            .selecting
+            .extend(is_selecting.then(|| namespace.to_owned()));
+    }
+
+    fn leads_to_gateway(&self, namespace: &str, service: &str) -> bool {
+        let key = (
+            namespace.to_owned(),
+            crate::services::objects::slice_name(service),
+        );
+        self.watches.slices.has(&key)
+    }
+
+    /// The addresses of the accepted pods outside the namespaces of guests.
+    fn own_pods(&self, accepts: &dyn Fn(&Neighbour<'_>) -> bool) -> Vec<IpAddr> {
+        let mut addresses = Vec::new();
+        for namespace in self
+            .watches
+            .namespaces
+            .in_namespace("")
+            .iter()
+            .filter(|it| !is_guests(it))
+        {
+            let labels = Json::from(json!(namespace.labels()));
+            for pod in self.watches.pods.in_namespace(&namespace.name_any()) {
+                let neighbour = |address| Neighbour {
+                    address,
+                    labels: json!(pod.labels()).into(),
+                    namespace: &labels,
+                };
+                addresses.extend(
+                    pod.addresses()
+                        .filter(|address| accepts(&neighbour(*address))),
+                );
+            }
+        }
+        addresses
+    }
+
+    fn callers(&self) -> Callers {
+        let mut callers = Callers::default();
+        for namespace in self.watches.namespaces.in_namespace("") {
+            callers.has_guests |= is_guests(&namespace);
+            let list = if is_guests(&namespace) {
+                &mut callers.guests
+            } else {
+                &mut callers.own
+            };
+            let room = MAX_CALLERS.saturating_sub(list.len());
+            list.extend(
+                self.watches
+                    .addresses_in(&namespace.name_any())
+                    .into_iter()
+                    .take(room),
+            );
+        }
+        callers
+    }
+
+    /// Keeps the list of pods current while any table needs it. At other times there is no list, and a gateway admits only tenants.
+    pub(super) async fn follow_callers(&self) {
+        let (mut pods, mut namespaces) = (
+            self.watches.pods.version(),
+            self.watches.namespaces.version(),
+        );
+        let (mut written, mut failures) = (None, Failures::default());
+        loop {
+            let (is_needed, selecting) = {
+                let dependents = self.dependents.lock();
+                (
+                    !dependents.admitting.is_empty(),
+                    dependents.selecting.clone(),
+                )
+            };
+            self.agenda.mark_all(selecting);
+            let text = json!(is_needed.then(|| self.callers())).to_string();
+            let mut result = Ok(());
+            if written.as_ref() != Some(&text) && (is_needed || written.is_some()) {
+                let metadata = json!({"name": format!("{}-callers", self.watches.name), "labels": {GATEWAY_LABEL: self.watches.name}});
+                let list = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {CALLERS_KEY: text}});
+                result = self
+                    .apply(&self.watches.tables, &self.watches.namespace, &list)
+                    .await;
+                written = if result.is_ok() { Some(text) } else { written };
+            }
+            if let Some(error) = failures.first(&result) {
+                warn!(%error, "cannot write the gateway's list of pods, retrying");
+            }
+            sleep(PACE).await;
+            if result.is_ok() {
+                tokio::select! {
+                    _ = pods.changed() => {}
+                    _ = namespaces.changed() => {}
+                    () = self.needs_callers.notified() => {}
+                }
+            }
+        }
+    }
+
+    /// Marks the namespace of each edited workload of this owner, whose `NetworkPolicies` may be in no object here.
+    pub(super) async fn follow_edits(&self) {
+        let mut slices = self.uplink.slice();
+        let mut seen = slices.borrow_and_update().clone();
+        while slices.changed().await.is_ok() {
+            let newest = slices.borrow_and_update().clone();
+            if let Some((seen, newest)) = seen.as_ref().zip(newest.as_ref()) {
+                let generation = |slice: &Slice, key| slice.workload(key).map(|row| row.generation);
+                let edited = newest
+                    .changed_workloads(seen)
+                    .filter(|key| generation(seen, key) != generation(newest, key));
+                let namespaces = edited.map(|key| key.namespace.to_string());
+                self.agenda
+                    .mark_all(namespaces.filter(|it| self.views.has(it)));
+            }
+            seen = newest;
+        }
+    }
+}
