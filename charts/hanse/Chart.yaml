@@ -48,6 +48,11 @@ annotations:
       name: inspections.hanse.dev
       displayName: Inspection
       description: A request of the plugin for the pods, logs or Events of a workload in one host.
+    - kind: Session
+      version: v1alpha1
+      name: sessions.hanse.dev
+      displayName: Session
+      description: A request of the plugin for a shell, a tunnel or a rehearsal in one host.
   artifacthub.io/crdsExamples: |
     - apiVersion: hanse.dev/v1alpha1
       kind: FederatedWorkload

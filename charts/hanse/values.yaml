@@ -148,6 +148,9 @@ rbac:
   # docs/federate.md. It adds an admission policy, a webhook for the pods in namespaces with the label hanse.dev/source=allowed, and the
   # rights to create and evict pods there, to annotate ReplicaSets, and to apply Roles that grant no more than workloads have.
   sources: false
+  # Let the other clusters of this owner, and guests with `visibility: Exec`, open shells and tunnels into their workloads' pods here:
+  # docs/logs.md. The operator gets the rights to pods/exec and pods/portforward.
+  exec: false
   # Namespaces whose workloads may contain cluster-scoped objects here, in addition to the namespaces labelled hanse.dev/cluster-scoped=allowed.
   # ["*"] allows all. Never applies to guests.
   clusterScopedFrom: []

@@ -204,6 +204,7 @@ spec:
                       - None
                       - Pods
                       - Logs
+                      - Exec
                       type: string
                   required:
                   - namespaces

@@ -7,6 +7,7 @@
 //! | [`policy`] | [`HostingPolicy`] | cluster | the owner of the cluster that hosts |
 //! | [`federation`] | [`Federation`] | cluster, one | the operator |
 //! | [`inspection`] | [`Inspection`] | namespaced | the plugin |
+//! | [`session`] | [`Session`] | namespaced | the plugin |
 //! | [`rules`] | [`FederationRules`] | cluster, one | each voting owner |
 //! | [`quota`] | [`FederatedQuota`] | namespaced | the tenant's administrator |
 //!
@@ -39,6 +40,7 @@ pub mod question;
 pub mod quota;
 pub mod rules;
 mod schema;
+pub mod session;
 pub mod workload;
 
 pub use condition::{Condition, ConditionStatus, set_condition};
@@ -57,6 +59,7 @@ pub use policy::{
 pub use question::{Loss, Question};
 pub use quota::{FederatedQuota, FederatedQuotaSpec, FederatedQuotaStatus};
 pub use rules::{FederationRules, FederationRulesSpec, FederationRulesStatus, Issuer};
+pub use session::{Session, SessionSpec, SessionStatus};
 pub use workload::{
     Adopt, Conflicts, CopyState, CopyStatus, DataCommit, DataConsistency, DataDriver, DataKeep,
     DataRejoin, DataRules, DataStatus, Division, DrillResult, DrillStatus, Exclusion,

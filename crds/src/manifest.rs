@@ -15,7 +15,7 @@ use serde_yaml::Value;
 
 use crate::{
     FederatedQuota, FederatedWorkload, Federation, FederationRules, HostingPolicy, Inspection,
-    Member, schema::MAX_SAFE_INTEGER,
+    Member, Session, schema::MAX_SAFE_INTEGER,
 };
 
 /// The first line of every definition: a warning against editing it by hand.
@@ -42,6 +42,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         Inspection::crd(),
         FederationRules::crd(),
         FederatedQuota::crd(),
+        Session::crd(),
     ]
     .into_iter()
     .map(as_installed)

@@ -284,7 +284,7 @@ fn every_kind_is_listed_by_one_category_a_short_name_and_columns_that_end_in_its
     for crd in hanse_crds::all() {
         let kind = &crd.spec.names.kind;
         // `kubectl get hanse` must work for users who may not read logs.
-        let category = (kind != "Inspection").then(|| "hanse".to_owned());
+        let category = (kind != "Inspection" && kind != "Session").then(|| "hanse".to_owned());
         let categories = crd.spec.names.categories.clone().unwrap_or_default();
         assert_eq!(categories, Vec::from_iter(category), "{kind}");
         assert!(

@@ -80,6 +80,7 @@ fn the_stream_holds_every_definition_once_in_a_fixed_order() {
         "inspections",
         "federationrules",
         "federatedquotas",
+        "sessions",
     ]
     .map(|plural| format!("{plural}.hanse.dev"));
     assert_eq!(names, expected);

@@ -318,6 +318,7 @@ async fn a_release_is_installed_upgraded_and_uninstalled_and_users_objects_are_k
             "hostingpolicies.hanse.dev",
             "inspections.hanse.dev",
             "members.hanse.dev",
+            "sessions.hanse.dev",
             "web",
             "data-hanse-0"
         ]

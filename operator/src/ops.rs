@@ -8,6 +8,7 @@
 
 pub mod admin;
 pub mod admission;
+mod door;
 #[cfg(test)]
 mod fixture;
 pub mod metrics;

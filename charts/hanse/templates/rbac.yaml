@@ -19,9 +19,9 @@ rules:
     resources: [hostingpolicies]
     resourceNames: [hanse]
     verbs: [{{ if (.Values.hostingPolicy).grants }}create, patch, {{ end }}delete]
-  # The plugin creates these to read pods and logs in other members.
+  # The plugin creates these to read pods and logs in other members, and to open shells there.
   - apiGroups: [hanse.dev]
-    resources: [inspections]
+    resources: [inspections, sessions]
     verbs: [list, watch, delete]
   - apiGroups: [hanse.dev]
     resources:
@@ -32,6 +32,7 @@ rules:
       - hostingpolicies/status
       - inspections/status
       - members/status
+      - sessions/status
     verbs: [get, update, patch]
   - apiGroups: [hanse.dev]
     resources: [federatedworkloads/finalizers]
@@ -160,6 +161,12 @@ rules:
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [rolebindings, roles]
     verbs: [get, list, watch, patch, delete]
+  {{- end }}
+  {{- if .Values.rbac.exec }}
+  # For `kubectl hanse exec` and `port-forward`. The account that applies manifests lacks these rights, so no Role of a workload gets them.
+  - apiGroups: [""]
+    resources: [pods/exec, pods/portforward]
+    verbs: [get, create]
   {{- end }}
   {{- if .Values.rbac.operators }}
   # Kubernetes lets nobody grant a right that they lack, except with `escalate` and `bind`.

@@ -8,7 +8,7 @@ use crate::{
     attest, audit, backup, check, completion, connect, cordon, dashboard, data, diff, drain, drill,
     explain, failure::Failure, federate, history, invite, logs, members, offers, outages,
     output::Streams, pin, pods, rebalance, recover, restart, restore, revoke, rollout, rotate_key,
-    simulate, status, usage, vote, wrap,
+    session, simulate, status, usage, vote, wrap,
 };
 
 const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or the status is FAILING, 2 wrong usage, 124 no answer in time, \
@@ -29,6 +29,8 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "pods",
             "logs",
             "events",
+            "exec",
+            "port-forward",
             "explain",
             "history",
             "outages",
@@ -124,6 +126,8 @@ enum Command {
     Pods(pods::Pods),
     Logs(logs::Logs),
     Events(pods::Events),
+    Exec(session::Exec),
+    PortForward(session::PortForward),
     Explain(explain::Explain),
     History(history::History),
     Outages(outages::Outages),
@@ -192,6 +196,10 @@ impl Arguments {
             Command::Pods(asked) => pods::pods(client, usual, &asked, streams).await,
             Command::Logs(asked) => logs::run(client, usual, &asked, streams).await,
             Command::Events(asked) => pods::events(client, usual, &asked, streams).await,
+            Command::Exec(asked) => Box::pin(session::exec(client, usual, &asked)).await,
+            Command::PortForward(asked) => {
+                Box::pin(session::port_forward(client, usual, &asked)).await
+            }
             Command::Explain(explain) => explain::run(client, usual, &explain, streams).await,
             Command::History(history) => history::run(client, usual, &history, streams).await,
             Command::Outages(outages) => outages::run(client, &outages, streams).await,

@@ -139,6 +139,9 @@ pub(crate) enum Failure {
         #[source]
         source: io::Error,
     },
+    /// `kubectl` has printed the cause itself.
+    #[error("kubectl has exited with {code}")]
+    Exited { code: u8 },
     #[error("interrupted")]
     Interrupted,
 }
@@ -229,6 +232,7 @@ impl Failure {
         match self {
             Self::TimedOut { .. } => 124,
             Self::Interrupted => 130,
+            Self::Exited { code } => *code,
             // The reader closed the pipe, as in `kubectl hanse members | head -1`.
             Self::Write { source } if source.kind() == io::ErrorKind::BrokenPipe => 0,
             Self::FindCluster { .. }
@@ -331,7 +335,7 @@ impl Failure {
             | Self::Declined
             | Self::Request { .. }
             | Self::Write { .. }
-            | Self::Interrupted => return None,
+            | Self::Exited { .. } | Self::Interrupted => return None,
         };
         Some(hint)
     }
@@ -362,11 +366,12 @@ impl Asked {
         } = self;
         let (verbs, resources) = match (*verb, *resource) {
             // An invitation is asked for by a Secret, and a question by a ConfigMap.
-            (_, "secrets" | "configmaps" | "inspections.hanse.dev") => {
+            (_, "secrets" | "configmaps" | "inspections.hanse.dev" | "sessions.hanse.dev") => {
                 ("create,list,watch,delete", *resource)
             }
             // A WebSocket is opened by a GET; since 1.35 that takes both rights.
             (_, "pods/exec") => ("get,create", *resource),
+            (_, "services/proxy") => ("get", *resource),
             ("patch", _) => ("patch", *resource),
             _ => (
                 "get,list,watch",

@@ -27,6 +27,7 @@ use crate::failure::{Asked, Failure};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) const FEDERATIONS: &str = "federations.hanse.dev";
+pub(crate) const SESSIONS: &str = "sessions.hanse.dev";
 pub(crate) const INSPECTIONS: &str = "inspections.hanse.dev";
 pub(crate) const MEMBERS: &str = "members.hanse.dev";
 pub(crate) const WORKLOADS: &str = "federatedworkloads.hanse.dev";

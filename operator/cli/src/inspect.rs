@@ -1,4 +1,4 @@
-//! Asks the hosts of a workload through `Inspection` objects, and decrypts their responses with a key that never leaves this process.
+//! Asks the hosts of a workload through `Inspection` and `Session` objects, and decrypts their responses with a key that never leaves this process.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,13 +12,17 @@ use clap::Args;
 use flate2::read::GzDecoder;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use hanse_core::inspection::{Cursor, Denial, LogPage, MAX_CONTAINERS, Query, Response};
-use hanse_crds::{Inspection, InspectionSpec, InspectionStatus};
-use kube::{Api, Client, ResourceExt as _, api::PostParams};
+use hanse_crds::{Inspection, Session, SessionStatus};
+use kube::{
+    Api, Client, ResourceExt as _,
+    api::{ApiResource, DynamicObject, PostParams},
+};
+use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{
     failure::{Asked, Failure},
-    federation::{self, INSPECTIONS},
+    federation::{self, INSPECTIONS, SESSIONS},
     parsers::duration,
     question,
 };
@@ -139,40 +143,60 @@ impl Inspector {
         host: &str,
         query: &Query,
     ) -> Result<Outcome, Failure> {
+        Ok(self.ask_for_path(host, query).await?.0)
+    }
+
+    /// The same, with the path through which a session reaches the host.
+    pub(crate) async fn ask_for_path(
+        &self,
+        host: &str,
+        query: &Query,
+    ) -> Result<(Outcome, Option<String>), Failure> {
         let deadline = Instant::now() + self.patience;
         loop {
-            match self.ask(host, query).await? {
-                Err(Denial::Unavailable(_)) if Instant::now() < deadline => {
+            match self.exchange(host, query).await? {
+                (Err(Denial::Unavailable(_)), _) if Instant::now() < deadline => {
                     sleep(RETRY_AFTER).await;
                 }
-                outcome => return Ok(outcome),
+                answer => return Ok(answer),
             }
         }
     }
 
     /// Asks one host once. The outer error is a failure of this cluster's API server.
     pub(crate) async fn ask(&self, host: &str, query: &Query) -> Result<Outcome, Failure> {
-        let api: Api<Inspection> = Api::namespaced(self.client.clone(), &self.namespace);
-        let asked = |verb| Asked::of(verb, INSPECTIONS).within(&self.namespace);
+        Ok(self.exchange(host, query).await?.0)
+    }
+
+    async fn exchange(
+        &self,
+        host: &str,
+        query: &Query,
+    ) -> Result<(Outcome, Option<String>), Failure> {
+        let (kind, resource) = if query.is_inspection() {
+            (ApiResource::erase::<Inspection>(&()), INSPECTIONS)
+        } else {
+            (ApiResource::erase::<Session>(&()), SESSIONS)
+        };
+        let api: Api<DynamicObject> =
+            Api::namespaced_with(self.client.clone(), &self.namespace, &kind);
+        let asked = |verb| Asked::of(verb, resource).within(&self.namespace);
         let started = Instant::now();
-        let mut object = Inspection::new(
-            "",
-            InspectionSpec {
-                workload: self.workload.clone(),
-                member: host.to_owned(),
-                recipient: self.identity.to_public().to_string(),
-                query: serde_json::to_string(query).unwrap_or_default(),
-            },
-        );
+        let spec = json!({
+            "workload": self.workload, "member": host, "recipient": self.identity.to_public().to_string(), "query": json!(query).to_string(),
+        });
+        let mut object = DynamicObject::new("", &kind).data(json!({"spec": spec}));
         (object.metadata.name, object.metadata.generate_name) = (None, Some("inspect-".into()));
         let name = federation::answer(asked("create"), api.create(&PostParams::default(), &object))
             .await?
             .name_any();
         let answered = federation::watch(&api, &name, asked("watch"), |found| match found {
-            Some(object) => object
-                .status
-                .filter(|it| !it.conditions.is_empty())
-                .map(Some),
+            Some(mut object) => {
+                serde_json::from_value::<SessionStatus>(object.data["status"].take())
+                    .ok()
+                    .filter(|it| !it.conditions.is_empty())
+                    .map(Some)
+            }
             None => Some(None),
         });
         let status = timeout(ANSWERED_WITHIN, answered).await;
@@ -185,15 +209,18 @@ impl Inspector {
                     started + LEAST_TURN.max(Duration::from_secs(1) * bytes / BYTES_PER_SECOND),
                 )
                 .await;
-                self.open(status)
+                let path = status.path.clone();
+                (self.open(status), path)
             }
-            None => Err(Denial::Unavailable(
-                "the operator of this cluster did not answer: see `kubectl hanse status`".into(),
-            )),
+            None => {
+                let cause =
+                    "the operator of this cluster did not answer: see `kubectl hanse status`";
+                (Err(Denial::Unavailable(cause.into())), None)
+            }
         })
     }
 
-    fn open(&self, mut status: InspectionStatus) -> Outcome {
+    fn open(&self, mut status: SessionStatus) -> Outcome {
         if let Some(ciphertext) = status.response {
             return self.decrypt(&ciphertext).ok_or_else(|| {
                 Denial::Refused("its response cannot be decrypted or parsed".into())

@@ -240,9 +240,7 @@ impl Printer<'_, '_> {
     fn print(&self, log: &mut HostLog, outcome: Outcome) -> Result<Result<bool, Denial>, Failure> {
         let page = outcome.and_then(|response| match response {
             Response::Logs(page) => Ok(page),
-            Response::Pods(..) | Response::Events(..) => {
-                Err(Denial::Refused("it answered another query".into()))
-            }
+            _ => Err(Denial::Refused("it answered another query".into())),
         });
         let streams = &mut **self.streams.borrow_mut();
         let problems = problems(&log.host, &page);

@@ -76,6 +76,7 @@ mod restore;
 mod revoke;
 mod rollout;
 mod rotate_key;
+mod session;
 mod simulate;
 mod status;
 mod table;

@@ -119,7 +119,7 @@ impl Streams<'_> {
     /// Writes what went wrong and what to do about it, and returns the exit code.
     pub(crate) fn report(&mut self, failure: &Failure) -> ExitCode {
         let code = failure.exit_code();
-        if code != 0 {
+        if code != 0 && !matches!(failure, Failure::Exited { .. }) {
             let hint = failure
                 .hint()
                 .map(|hint| format!("{hint}\n"))

@@ -126,7 +126,7 @@ impl Listing<PodRow> {
 pub(crate) async fn list_pods(inspector: &Inspector) -> Result<Listing<PodRow>, Failure> {
     Listing::read(inspector, &Query::Pods, |response| match response {
         Response::Pods(rows, more) => Some((rows, more)),
-        Response::Events(..) | Response::Logs(_) => None,
+        _ => None,
     })
     .await
 }
@@ -134,7 +134,7 @@ pub(crate) async fn list_pods(inspector: &Inspector) -> Result<Listing<PodRow>, 
 pub(crate) async fn list_events(inspector: &Inspector) -> Result<Listing<EventRow>, Failure> {
     let mut listing = Listing::read(inspector, &Query::Events, |response| match response {
         Response::Events(rows, more) => Some((rows, more)),
-        Response::Pods(..) | Response::Logs(_) => None,
+        _ => None,
     })
     .await?;
     listing

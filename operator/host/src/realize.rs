@@ -31,7 +31,7 @@
 //! | [`apply`] | applies the objects in waves |
 //! | [`gates`] | tests a new revision, and sends the verdict |
 //! | [`restarts`] | deletes stuck pods, and pods that the owner names |
-//! | [`trial`], [`inspect`] | answer the leader's dry runs, and an owner's requests for pods and logs |
+//! | [`trial`], [`inspect`] | answer the leader's dry runs, and an owner's requests for pods, logs and shells |
 //! | [`round`] | takes one placement through the steps |
 //! | [`follow`] | marks workloads for a round |
 //! | [`mod@run`] | connects the jobs |

@@ -17,6 +17,7 @@
 //! * [`client`]: dialling, and detecting that a peer is gone.
 //! * [`redirect`]: a refusal that names the voters to ask instead. [`succession`]: one that offers another ledger to follow.
 //!   [`revocation`]: that of a member that was revoked.
+//! * `meeting`: the streams of shells and tunnels into pods.
 //! * `tunnel`: the connections between gateways, and `read_ahead`: their buffers.
 //! * [`reachability`]: which voters reach one another. `mailbox`: the letters of members without a leader.
 //! * [`proto`]: the messages, and [`codec`]: how those between members and voters are encoded.
@@ -31,6 +32,8 @@ pub mod handshakes;
 #[doc(hidden)]
 pub mod lease_key;
 pub(crate) mod mailbox;
+#[doc(hidden)]
+pub mod meeting;
 pub mod network;
 pub mod proto;
 pub mod reachability;

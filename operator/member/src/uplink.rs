@@ -19,6 +19,7 @@
 //! - [`standing`]: publishes whether it is attached, and when its lease ends.
 //! - [`failsafe`]: exchanges promises while no leader answers. [`permits`]: how long workloads may run on them.
 //! - [`remember`]: stores that and the end of the lease for the next process.
+//! - [`meetings`]: the streams of shells and tunnels.
 //! - [`metrics`]: the metrics of this module.
 //!
 //! Guarantees: commands get the issuer's numbers in the order of `propose`, and one is in flight at a time. A command
@@ -37,6 +38,7 @@ mod feed;
 mod handle;
 mod leader;
 mod leadership;
+mod meetings;
 mod metrics;
 mod permits;
 mod proofs;

@@ -6,6 +6,7 @@
 //! | `/readyz` | 200 if [`Readiness`] is ready, else 503 with one reason per line |
 //! | `/metrics` | the registry in the text format of Prometheus |
 //! | `/fence?workload=…&nonce=…` | for how long that workload may run here, signed ([`Passes`]); 403 with the reason if it may not |
+//! | `/sessions/VOTER/ID/TICKET` | an upgrade to the stream of a shell or a tunnel, for the holder of the ticket |
 //! | `POST /acme-dns/update` | stores an ACME challenge, for a caller with the workload's password |
 //!
 //! Everyone who reaches the port can read all answers to a GET; none is secret and none changes anything.
@@ -22,7 +23,7 @@ use std::{
 
 use axum::{
     Json, Router,
-    extract::{Query, State},
+    extract::{Query, State, connect_info::Connected},
     http::{
         HeaderValue, StatusCode,
         header::{CONNECTION, CONTENT_TYPE},
@@ -30,6 +31,7 @@ use axum::{
     middleware::map_response,
     response::{IntoResponse, Response},
     routing::get,
+    serve::IncomingStream,
 };
 use futures::future::BoxFuture;
 use hanse_core::fence::Question;
@@ -43,6 +45,7 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
+    door::{self, Lasting},
     passes::{Asker, EXTENSION_HEADER, Passes},
     readiness::Readiness,
 };
@@ -101,7 +104,8 @@ pub(crate) async fn serve_with(
         listener,
         open: VecDeque::new(),
     };
-    let serving = async { axum::serve(bounded, router(admin, further)).await };
+    let service = router(admin, further).into_make_service_with_connect_info::<Lasting>();
+    let serving = async { axum::serve(bounded, service).await };
     // At shutdown the open connections are dropped: no caller waits for their answers any more.
     if let Some(Err(error)) = shutdown.run_until_cancelled(serving).await {
         tracing::error!(%error, "the admin endpoint has stopped");
@@ -109,18 +113,25 @@ pub(crate) async fn serve_with(
 }
 
 fn router(admin: Admin, further: Router) -> Router {
+    let enter_session = async |State(admin): State<Admin>, path, lasting, request| {
+        let uplink = admin.passes.borrow().as_ref().map(Passes::uplink);
+        door::enter(uplink, path, lasting, request).await
+    };
     Router::new()
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
         .route("/fence", get(fence))
+        .route("/sessions/{voter}/{id}/{ticket}", get(enter_session))
         .with_state(admin)
         .merge(further)
         .fallback(async || (StatusCode::NOT_FOUND, "try /healthz, /readyz or /metrics\n"))
         // One request per connection: probes and scrapes are seconds apart, and a connection ends after ten anyway.
         .layer(map_response(async |mut response: Response| {
             let headers = response.headers_mut();
-            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+            headers
+                .entry(CONNECTION)
+                .or_insert(HeaderValue::from_static("close"));
             response
         }))
 }
@@ -198,6 +209,7 @@ impl axum::serve::Listener for Bounded {
                     let seated = Seated {
                         stream,
                         over: Box::pin(async { _ = timeout(CONNECTION_TIMEOUT, closed).await }),
+                        lasting: Lasting::default(),
                         _seat: seat.drop_guard(),
                     };
                     return (seated, from);
@@ -219,7 +231,20 @@ impl axum::serve::Listener for Bounded {
 struct Seated {
     stream: BoxedStream,
     over: BoxFuture<'static, ()>,
+    lasting: Lasting,
     _seat: DropGuard,
+}
+
+impl Seated {
+    fn is_over(&mut self, context: &mut Context<'_>) -> bool {
+        !self.lasting.is_set() && self.over.as_mut().poll(context).is_ready()
+    }
+}
+
+impl Connected<IncomingStream<'_, Bounded>> for Lasting {
+    fn connect_info(stream: IncomingStream<'_, Bounded>) -> Self {
+        stream.io().lasting.clone()
+    }
 }
 
 impl AsyncRead for Seated {
@@ -228,7 +253,7 @@ impl AsyncRead for Seated {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.over.as_mut().poll(context).is_ready() {
+        if self.is_over(context) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         Pin::new(&mut self.stream).poll_read(context, buffer)
@@ -241,7 +266,7 @@ impl AsyncWrite for Seated {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if self.over.as_mut().poll(context).is_ready() {
+        if self.is_over(context) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         Pin::new(&mut self.stream).poll_write(context, bytes)

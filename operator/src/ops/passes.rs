@@ -55,6 +55,10 @@ struct Times {
 }
 
 impl Passes {
+    pub(super) fn uplink(&self) -> Uplink {
+        self.uplink.clone()
+    }
+
     /// Passes by the member with `key`.
     #[must_use]
     pub fn new(key: &PrivateKey, uplink: &Uplink) -> Self {

@@ -155,6 +155,9 @@ impl Level {
     /// An invitation may be for a witness alone, and a rescue file admits a cluster only while no cluster of its owner has a lease.
     pub const NARROW_INVITATIONS: Self = Self(5);
 
+    /// An owner may open a shell or a tunnel in a host, rehearse a failover in a follower, and move the source of a workload.
+    pub const SESSIONS: Self = Self(5);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(5);
 

@@ -9,12 +9,14 @@
 
 mod logs;
 mod pods;
+mod session;
 
 use serde::{Deserialize, Serialize};
 
 pub use self::{
     logs::{Cursor, LogPage, LogQuery, LogReader, LogStream, MAX_LINE_BYTES},
     pods::{Container, EventRow, Ownership, PodRow},
+    session::{Meeting, PodCredentials, PodRequest, SESSION_SERVER_NAME, find_pod, find_pod_of},
 };
 use crate::id::{FederationId, MemberName, PrivateKey, PublicKey, Signature, WorkloadKey};
 
@@ -37,6 +39,22 @@ pub enum Query {
     Events,
     /// The next page of its logs.
     Logs(LogQuery),
+    /// A shell or a tunnel into a pod. The asker's operator chooses the meeting.
+    Connect {
+        /// The name of the pod, or `TYPE/NAME` of its controller.
+        pod: String,
+        /// The place at which the connections of both sides are joined.
+        #[serde(default)]
+        meeting: Option<Meeting>,
+    },
+}
+
+impl Query {
+    /// Whether it only reads pods, Events or logs, so that an `Inspection` may carry it.
+    #[must_use]
+    pub fn is_inspection(&self) -> bool {
+        matches!(self, Self::Pods | Self::Events | Self::Logs(_))
+    }
 }
 
 /// A host's answer to a [`Query`].
@@ -49,6 +67,8 @@ pub enum Response {
     Events(Vec<EventRow>, usize),
     /// New log lines.
     Logs(LogPage),
+    /// The host waits at the meeting.
+    Connected(PodCredentials),
 }
 
 /// A query for one host.

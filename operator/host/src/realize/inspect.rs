@@ -1,14 +1,19 @@
-//! Answers another member's request for the pods, Events or logs of a workload here. The host itself checks the asker and the grant.
+//! Answers another member's request for the pods, Events or logs of a workload here, or for a session with a pod. The host itself checks
+//! the asker and the grant.
 
 mod logs;
+mod session;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use futures::{StreamExt as _, stream};
+use futures::{FutureExt as _, StreamExt as _, channel::mpsc, stream};
 use hanse_core::{
     grant::Visibility,
-    id::OwnerName,
-    inspection::{Denial, Query, Request, Response, SignedRequest},
+    id::{MemberName, OwnerName, PublicKey},
+    inspection::{
+        Denial, Meeting, PodCredentials, Query, Request, Response, SignedRequest, find_pod,
+        find_pod_of,
+    },
 };
 use hanse_operator_member::{
     cluster::CallError,
@@ -16,8 +21,10 @@ use hanse_operator_member::{
     uplink::{AskedTrial, INSPECTIONS_AT_ONCE},
 };
 use parking_lot::Mutex;
+use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
+use self::session::Session;
 use super::{objects::scope::Scope, stores::Stores};
 
 /// The time for all calls of one request.
@@ -31,21 +38,55 @@ const OF_ONE_OWNER: usize = 4;
 const LEAST_TURN: Duration = Duration::from_millis(200);
 const BYTES_PER_SECOND: u32 = 256 * 1024;
 
+/// The shells and tunnels of one owner, and of all guests.
+const SESSIONS_OF_ONE_OWNER: usize = 16;
+const SESSIONS_OF_GUESTS: usize = 64;
+
+/// A session ends this soon after its grant or its asker's membership.
+const CHECK_SESSION_EVERY: Duration = Duration::from_secs(1);
+
+/// A session with the request and the key that have opened it.
+type Opened = (Session, Request, PublicKey);
+
 pub(super) struct Inspector<'a> {
-    pub(super) stores: &'a Stores<'a>,
+    stores: &'a Stores<'a>,
+    opened: mpsc::UnboundedSender<Opened>,
+    /// The open sessions of each owner, which bound `opened`.
+    sessions: Mutex<BTreeMap<OwnerName, usize>>,
+}
+
+/// Answers until it is dropped.
+pub(super) async fn answer_inspections<'a>(stores: &'a Stores<'a>) {
+    let (opened, sessions) = mpsc::unbounded();
+    let inspector = Inspector {
+        stores,
+        opened,
+        sessions: Mutex::default(),
+    };
+    let busy = Mutex::default();
+    let requests = stream::repeat(()).then(|()| stores.uplink.next_inspection());
+    let answers = requests
+        .for_each_concurrent(INSPECTIONS_AT_ONCE, |asked| {
+            inspector.answer_inspection(asked, &busy)
+        })
+        .boxed();
+    let streams = sessions
+        .for_each_concurrent(None, |opened| inspector.serve_session(opened))
+        .boxed();
+    tokio::join!(answers, streams);
+}
+
+fn denial_of(error: &CallError) -> Denial {
+    if error.lacks_rights() {
+        Denial::Refused(format!(
+            "its operator lacks the RBAC rules of its chart: {error}"
+        ))
+    } else {
+        Denial::HostDown(format!("its API server failed: {error}"))
+    }
 }
 
 impl Inspector<'_> {
-    pub(super) async fn answer_inspections(&self) {
-        let busy = Mutex::default();
-        stream::repeat(())
-            .then(|()| self.stores.uplink.next_inspection())
-            .for_each_concurrent(INSPECTIONS_AT_ONCE, |asked| {
-                Box::pin(self.answer_inspection(asked, &busy))
-            })
-            .await;
-    }
-
     async fn answer_inspection(
         &self,
         asked: AskedTrial<SignedRequest>,
@@ -64,7 +105,7 @@ impl Inspector<'_> {
             return self.stores.uplink.inspected(&asked, Err(denial)).await;
         }
         *busy.lock().entry(owner.clone()).or_default() += 1;
-        let sealed = self.sealed_response(&request).await;
+        let sealed = self.sealed_response(&request, signed.key).await;
         let bytes = sealed.as_ref().map_or(0, |response| {
             u32::try_from(response.len()).unwrap_or(u32::MAX)
         });
@@ -76,22 +117,14 @@ impl Inspector<'_> {
 
     /// The request, if a current member of the workload's owner signed it for this host, and the grants allow it.
     async fn authorize(&self, signed: &SignedRequest) -> Result<Request, Denial> {
-        let (authors, terms) = (self.stores.authors, self.stores.terms);
-        let starting = || Denial::Unavailable("its operator is starting".into());
         let slice = self.stores.ledger.slice().ok_or_else(starting)?;
         let request = signed.verify(&slice.federation.id)?;
-        let workload = &request.workload;
-        let is_current = slice.members.values().any(|member| {
-            member.key == signed.key && member.owner == workload.owner && !member.lease.is_revoked()
-        });
-        if request.host != self.stores.cluster.member || !is_current {
-            return Err(Denial::Refused(
-                "the request is for another host, or from another owner".into(),
-            ));
-        }
+        self.asker(&request, signed.key)?;
         // The list of members is the leader's word.
-        if authors
-            .certify_key(&workload.owner, signed.key)
+        if self
+            .stores
+            .authors
+            .certify_key(&request.workload.owner, signed.key)
             .await
             .is_err()
         {
@@ -99,49 +132,175 @@ impl Inspector<'_> {
                 "no majority of the voters confirms the asker's key".into(),
             ));
         }
-        if workload.owner == self.stores.cluster.owner {
-            return Ok(request);
+        self.check_grant(&request)?;
+        Ok(request)
+    }
+
+    /// The member with `key`, if it belongs to the workload's owner now.
+    fn asker(&self, request: &Request, key: PublicKey) -> Result<MemberName, Denial> {
+        let slice = self.stores.ledger.slice().ok_or_else(starting)?;
+        let mut members = slice.members.iter();
+        let asker = members.find(|(_, member)| {
+            member.key == key
+                && member.owner == request.workload.owner
+                && !member.lease.is_revoked()
+                && !member.is_witness
+        });
+        let asker = asker.filter(|_| request.host == self.stores.cluster.member);
+        let (name, _) = asker.ok_or_else(|| {
+            Denial::Refused("the request is for another host, or from another owner".into())
+        })?;
+        Ok(name.clone())
+    }
+
+    fn check_grant(&self, request: &Request) -> Result<(), Denial> {
+        if request.workload.owner == self.stores.cluster.owner {
+            return Ok(());
         }
-        let hosting = terms.hosting.borrow().clone().ok_or_else(starting)?;
+        let hosting = self
+            .stores
+            .terms
+            .hosting
+            .borrow()
+            .clone()
+            .ok_or_else(starting)?;
         let needed = match request.query {
             Query::Pods | Query::Events => Visibility::Pods,
             Query::Logs(_) => Visibility::Logs,
+            Query::Connect { .. } => Visibility::Exec,
         };
-        if hosting.visibility(workload) < needed {
+        if hosting.visibility(&request.workload) < needed {
             return Err(Denial::Refused(format!(
                 "its HostingPolicy does not allow this: ask its owner for `visibility: {needed:?}` in your grant"
             )));
         }
-        Ok(request)
+        Ok(())
     }
 
-    async fn sealed_response(&self, request: &Request) -> Result<String, Denial> {
-        let response = match timeout(WITHIN, self.read(request)).await {
-            Ok(Ok(response)) => response,
-            Ok(Err(error)) if error.lacks_rights() => {
-                return Err(Denial::Refused(format!(
-                    "its operator lacks the RBAC rules of its chart: {error}"
-                )));
-            }
-            Ok(Err(error)) => {
-                return Err(Denial::HostDown(format!("its API server failed: {error}")));
-            }
-            Err(_) => return Err(Denial::HostDown("its API server timed out".into())),
-        };
+    async fn sealed_response(&self, request: &Request, key: PublicKey) -> Result<String, Denial> {
+        let response = timeout(WITHIN, self.respond(request, key)).await;
+        let response =
+            response.map_err(|_| Denial::HostDown("its API server timed out".into()))??;
         let json = serde_json::to_vec(&response).unwrap_or_default();
         seal_to(&request.recipient, &json).ok_or_else(|| {
             Denial::Refused("`recipient` is no post-quantum public key of age".into())
         })
     }
 
-    async fn read(&self, request: &Request) -> Result<Response, CallError> {
-        let (inventories, cluster) = (self.stores.inventories, self.stores.cluster);
-        let objects = inventories.live_objects(&request.workload, self.stores.live);
-        let scope = Scope::read(self.stores.client, &objects).await?;
-        Ok(match &request.query {
-            Query::Pods => scope.pod_rows(),
-            Query::Events => scope.events(self.stores.client).await?,
-            Query::Logs(query) => Response::Logs(logs::page(cluster, &scope, query).await),
-        })
+    async fn respond(&self, request: &Request, key: PublicKey) -> Result<Response, Denial> {
+        let (client, cluster) = (self.stores.client, self.stores.cluster);
+        let scope = async || {
+            let objects = self
+                .stores
+                .inventories
+                .live_objects(&request.workload, self.stores.live);
+            Scope::read(client, &objects)
+                .await
+                .map_err(|error| denial_of(&error))
+        };
+        match &request.query {
+            Query::Pods => Ok(scope().await?.pod_rows()),
+            Query::Events => scope()
+                .await?
+                .events(client)
+                .await
+                .map_err(|error| denial_of(&error)),
+            Query::Logs(query) => Ok(Response::Logs(
+                logs::page(cluster, &scope().await?, query).await,
+            )),
+            Query::Connect { pod, meeting } => {
+                let meeting = meeting
+                    .clone()
+                    .ok_or_else(|| Denial::Refused("the request names no meeting".into()))?;
+                let (pod, service_ports) = self.find_target(&scope().await?, pod).await?;
+                let mut credentials = self.open_session(request, key, pod, meeting)?;
+                credentials.service_ports = service_ports;
+                Ok(Response::Connected(credentials))
+            }
+        }
     }
+
+    /// The pod of the workload that `asked` stands for, with the ports of a Service of that name.
+    async fn find_target(&self, scope: &Scope, asked: &str) -> Result<(Value, Vec<Value>), Denial> {
+        let missing = || {
+            Denial::Refused("the workload has no such pod there: name a pod of `kubectl hanse pods`, deploy/NAME, sts/NAME or svc/NAME".into())
+        };
+        let Some(("svc" | "service" | "services", name)) = asked.split_once('/') else {
+            return Ok((
+                find_pod(&scope.pods, asked).ok_or_else(missing)?.clone(),
+                Vec::new(),
+            ));
+        };
+        if scope.pods.is_empty()
+            || !name
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+        {
+            return Err(missing());
+        }
+        let id = ObjectId::named(&scope.namespace, ("", "Service"), name);
+        let service = self
+            .stores
+            .objects
+            .get(&id, "v1")
+            .await
+            .map_err(|error| denial_of(&error))?;
+        let service = service.ok_or_else(missing)?.data;
+        let pod = find_pod_of(&scope.pods, &service).ok_or_else(missing)?;
+        Ok((
+            pod.clone(),
+            service["spec"]["ports"]
+                .as_array()
+                .cloned()
+                .unwrap_or_default(),
+        ))
+    }
+
+    fn open_session(
+        &self,
+        request: &Request,
+        key: PublicKey,
+        pod: Value,
+        meeting: Meeting,
+    ) -> Result<PodCredentials, Denial> {
+        let (owner, own) = (&request.workload.owner, &self.stores.cluster.owner);
+        let asker = format!("member '{}' of owner '{owner}'", self.asker(request, key)?);
+        let (session, credentials) = Session::new(meeting, pod, asker)?;
+        let mut sessions = self.sessions.lock();
+        let of_guests: usize = sessions
+            .iter()
+            .filter(|(it, _)| *it != own)
+            .map(|(_, count)| count)
+            .sum();
+        let count = sessions.entry(owner.clone()).or_default();
+        if *count >= SESSIONS_OF_ONE_OWNER || owner != own && of_guests >= SESSIONS_OF_GUESTS {
+            return Err(Denial::Unavailable(
+                "it has too many shells and tunnels".into(),
+            ));
+        }
+        *count += 1;
+        _ = self.opened.unbounded_send((session, request.clone(), key));
+        Ok(credentials)
+    }
+
+    async fn serve_session(&self, (session, request, key): Opened) {
+        let withdrawn = async {
+            while self.asker(&request, key).is_ok() && self.check_grant(&request).is_ok() {
+                sleep(CHECK_SESSION_EVERY).await;
+            }
+        };
+        tokio::select! {
+            () = session.serve(self.stores) => {}
+            () = withdrawn => {}
+        }
+        *self
+            .sessions
+            .lock()
+            .entry(request.workload.owner)
+            .or_insert(1) -= 1;
+    }
+}
+
+fn starting() -> Denial {
+    Denial::Unavailable("its operator is starting".into())
 }

@@ -26,7 +26,7 @@ use super::{
     gates::Gates,
     guests::{Guests, namespace::Namespaces},
     inputs::Inputs,
-    inspect::Inspector,
+    inspect::answer_inspections,
     ledger::Ledger,
     metrics::RealizeMetrics,
     objects::{
@@ -150,7 +150,6 @@ async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
     let (stores, reporter, guests) = (rounds.stores, rounds.reporter, rounds.guests);
     let (cluster, agenda, live) = (stores.cluster, stores.agenda, stores.live);
     let triggers = &Triggers { stores, reporter };
-    let inspector = Inspector { stores };
     let trials = Trials {
         stores,
         inputs: rounds.inputs,
@@ -180,7 +179,7 @@ async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
         stop.run_until_cancelled(triggers.follow_lease(agenda)),
         stop.run_until_cancelled(triggers.follow_surroundings(agenda)),
         stop.run_until_cancelled(trials.answer_trials()),
-        stop.run_until_cancelled(inspector.answer_inspections().boxed()),
+        stop.run_until_cancelled(answer_inspections(stores).boxed()),
         stop.run_until_cancelled(stores.autoscalers.follow(&cluster.client, live, stop)),
         stop.run_until_cancelled(ask_about_strays(stores.ledger, stores.inventories)),
         rounds.gates.check_gates(stop).boxed(),

@@ -40,6 +40,9 @@ use super::{
 /// Channels kept. There are at most seven voters; the rest is for former voters and for the voters in invitations.
 const MAX_CHANNELS: usize = 64;
 
+/// The interval and the timeout of the pings on the connection for shells and tunnels.
+const BULK_PINGS: Duration = Duration::from_secs(20);
+
 /// The host that HTTP requires in a request. The connector dials the peer's address instead; nothing reads this.
 const ORIGIN: &str = "https://hanse.peer";
 
@@ -84,6 +87,7 @@ struct Channels {
 struct Entry {
     channel: Channel,
     relay: Option<Channel>,
+    bulk: Option<Channel>,
     forgotten: CancellationToken,
     used: u64,
 }
@@ -138,6 +142,7 @@ impl Peers {
         let entry = Entry {
             channel: channel.clone(),
             relay: None,
+            bulk: None,
             forgotten,
             used,
         };
@@ -162,6 +167,20 @@ impl Peers {
             .clone()
     }
 
+    /// A third connection to `peer`, for shells and tunnels. Its pings may wait behind megabytes, so they get more time.
+    pub(crate) fn bulk_channel(&self, peer: &Peer) -> Channel {
+        let shared = self.channel(peer);
+        let mut channels = self.lock();
+        let Some(Entry {
+            bulk, forgotten, ..
+        }) = channels.open.get_mut(peer)
+        else {
+            return shared;
+        };
+        bulk.get_or_insert_with(|| self.channel_with_pings(peer, forgotten, BULK_PINGS, BULK_PINGS))
+            .clone()
+    }
+
     /// Closes the connection to `peer`. Calls on channels returned before fail from now on; a new channel dials again.
     pub fn forget(&self, peer: &Peer) {
         if let Some(entry) = self.lock().open.remove(peer) {
@@ -170,6 +189,22 @@ impl Peers {
     }
 
     fn lazy_channel(&self, peer: &Peer, forgotten: &CancellationToken) -> Channel {
+        let timings = *self.timings.lock();
+        self.channel_with_pings(
+            peer,
+            forgotten,
+            timings.keepalive_interval(),
+            timings.answer_within(),
+        )
+    }
+
+    fn channel_with_pings(
+        &self,
+        peer: &Peer,
+        forgotten: &CancellationToken,
+        interval: Duration,
+        timeout: Duration,
+    ) -> Channel {
         let timings = *self.timings.lock();
         let dialler = Arc::new(Dialler {
             peer: peer.clone(),
@@ -180,8 +215,8 @@ impl Peers {
             last_dial: Mutex::default(),
         });
         Endpoint::from_static(ORIGIN)
-            .http2_keep_alive_interval(timings.keepalive_interval())
-            .keep_alive_timeout(timings.answer_within())
+            .http2_keep_alive_interval(interval)
+            .keep_alive_timeout(timeout)
             .keep_alive_while_idle(true)
             .initial_connection_window_size(CONNECTION_WINDOW)
             .connect_with_connector_lazy(service_fn(move |_: Uri| {

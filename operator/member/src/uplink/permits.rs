@@ -31,6 +31,7 @@ pub struct Permits {
     pub has_booted: AtomicBool,
     pub fences: Fences,
     pub mailbox: Arc<Mailbox>,
+    pub lobby: Arc<crate::peer::meeting::Lobby>,
 }
 
 impl Permits {
@@ -43,6 +44,7 @@ impl Permits {
             has_booted: AtomicBool::new(false),
             fences: Fences::default(),
             mailbox: Arc::default(),
+            lobby: Arc::default(),
         }
     }
 

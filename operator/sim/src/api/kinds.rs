@@ -2,7 +2,7 @@
 
 use hanse_crds::{
     FederatedQuota, FederatedWorkload, Federation, FederationRules, HostingPolicy, Inspection,
-    Member,
+    Member, Session,
 };
 use k8s_openapi::{
     api::{
@@ -100,6 +100,7 @@ pub fn served() -> Vec<Kind> {
         Kind::of::<Member>(false),
         Kind::of::<HostingPolicy>(false),
         Kind::of::<Inspection>(true),
+        Kind::of::<Session>(true),
         Kind::of::<FederationRules>(false),
         Kind::of::<FederatedQuota>(true),
         Kind::of::<FederatedWorkload>(true),

@@ -128,7 +128,7 @@ async fn kinds_are_discovered_in_both_forms() {
         assert_eq!(
             kinds.join(" "),
             "ConfigMap CustomResourceDefinition Deployment EndpointSlice Event FederatedQuota FederatedWorkload Federation FederationRules HostingPolicy Inspection Lease \
-             LimitRange Member Namespace NetworkPolicy Node PersistentVolumeClaim Pod ResourceQuota Secret Service"
+             LimitRange Member Namespace NetworkPolicy Node PersistentVolumeClaim Pod ResourceQuota Secret Service Session"
         );
     }
 }

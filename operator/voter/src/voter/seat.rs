@@ -363,6 +363,7 @@ impl SeatKeeper {
             members: Routes::new(federation.max_decoding_message_size(MAX_MESSAGE_BYTES))
                 .add_service(raft)
                 .add_service(self.uplink.permits().mailbox.service(members.clone()))
+                .add_service(self.uplink.permits().lobby.service())
                 .add_service(ReachabilityServer::new(reachability)),
             is_voter: self.known_voters().0,
         };

@@ -41,6 +41,8 @@ pub enum Visibility {
     /// Also its logs.
     #[default]
     Logs,
+    /// Also a shell in its pods, and their ports.
+    Exec,
 }
 
 /// All `HostingPolicy` objects of a host.

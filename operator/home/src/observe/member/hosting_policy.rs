@@ -212,6 +212,7 @@ fn rules_of(written: &WrittenGrant) -> HostRules {
         visibility: match written.visibility {
             Some(hanse_crds::Visibility::None) => Visibility::None,
             Some(hanse_crds::Visibility::Pods) => Visibility::Pods,
+            Some(hanse_crds::Visibility::Exec) => Visibility::Exec,
             Some(hanse_crds::Visibility::Logs) | None => Visibility::Logs,
         },
         metrics: written.metrics,

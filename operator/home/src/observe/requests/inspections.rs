@@ -1,19 +1,20 @@
-//! Signs each `Inspection` as a request of this member's owner, sends it to its host, and writes the encrypted response into its status.
+//! Signs each `Inspection` and each `Session` as a request of this member's owner, sends it to its host, and writes the encrypted response
+//! into its status.
 //!
 //! The API server's RBAC has authorized the object, so it can name only workloads of its own namespace. An `Inspection` with the
 //! label of a question goes to [`questions`] instead.
 
-use std::time::Duration;
+use std::{fmt::Debug, time::Duration};
 
 use hanse_core::{
     health::bounded,
-    id::{MemberName, ParseIdError},
-    inspection::{Denial, Request, SignedRequest},
+    id::{Digest, MemberName, ParseIdError},
+    inspection::{Denial, Meeting, Query, Request, SignedRequest},
     level::Level,
     slice::Slice,
 };
 use hanse_crds::{
-    Condition, ConditionStatus, Inspection, InspectionStatus, inspection::ANSWERED, names,
+    Condition, ConditionStatus, Inspection, InspectionStatus, Session, inspection::ANSWERED, names,
 };
 use hanse_operator_member::{
     cluster::{
@@ -25,10 +26,12 @@ use hanse_operator_member::{
     },
     uplink::{INSPECTIONS_AT_ONCE, Uplink},
 };
+use k8s_openapi::NamespaceResourceScope;
 use kube::{
-    Api, ResourceExt as _,
+    Api, Resource, ResourceExt as _,
     api::{DeleteParams, Patch, Preconditions},
 };
+use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -38,9 +41,48 @@ use super::questions;
 /// The lifetime of an object that its plugin did not delete.
 const KEPT_FOR: Duration = Duration::from_mins(1);
 
+/// A kind with the fields of an `Inspection`.
+trait Kind:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope>
+    + Clone
+    + Debug
+    + Serialize
+    + DeserializeOwned
+    + Send
+    + Sync
+    + 'static
+{
+    /// Whether the right to create it is the right to more than pods, Events and logs.
+    const IS_SESSION: bool;
+}
+
+impl Kind for Inspection {
+    const IS_SESSION: bool = false;
+}
+
+impl Kind for Session {
+    const IS_SESSION: bool = true;
+}
+
+fn as_inspection(object: &impl Kind) -> Option<Inspection> {
+    let mut fields = json!(object);
+    Some(Inspection {
+        metadata: object.meta().clone(),
+        spec: serde_json::from_value(fields["spec"].take()).ok()?,
+        status: serde_json::from_value(fields["status"].take()).ok()?,
+    })
+}
+
 /// Answers until `stop`.
 pub(in crate::observe) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
-    let objects = Watched::<Inspection>::default();
+    tokio::join!(
+        Box::pin(answer_all::<Inspection>(cluster, uplink, stop)),
+        Box::pin(answer_all::<Session>(cluster, uplink, stop)),
+    );
+}
+
+async fn answer_all<K: Kind>(cluster: &Cluster, uplink: &Uplink, stop: &CancellationToken) {
+    let objects = Watched::<K>::default();
     let agenda = Agenda::new();
     objects.tell(&agenda);
     // The leader answers one question at a time, and the uplink queues only a few.
@@ -51,25 +93,28 @@ pub(in crate::observe) async fn run(cluster: &Cluster, uplink: &Uplink, stop: &C
             round(cluster, uplink, &objects, &asking, key)
                 .await
                 .unwrap_or_else(|error| {
-                    tracing::warn!(%error, "cannot answer an Inspection, retrying");
+                    tracing::warn!(%error, kind = %K::kind(&()), "cannot answer a request of the plugin, retrying");
                     Next::Retry
                 })
         }),
     );
 }
 
-async fn round(
+async fn round<K: Kind>(
     cluster: &Cluster,
     uplink: &Uplink,
-    objects: &Watched<Inspection>,
+    objects: &Watched<K>,
     asking: &Mutex<()>,
     key: ObjectKey,
 ) -> Result<Next, CallError> {
-    let Some(Ok(object)) = objects.get(&key) else {
+    let Some(object) = objects
+        .get(&key)
+        .and_then(|found| as_inspection(found.ok()?.as_ref()))
+    else {
         return Ok(Next::Done);
     };
     let (namespace, name) = key;
-    let api: Api<Inspection> = Api::namespaced(cluster.client.clone(), &namespace);
+    let api: Api<K> = Api::namespaced(cluster.client.clone(), &namespace);
     if let Some(answered) = object
         .status
         .as_ref()
@@ -91,14 +136,21 @@ async fn round(
         optional(api.delete(&name, &DeleteParams::default().preconditions(same))).await?;
         return Ok(Next::Done);
     }
-    let (answer, success) = if object.labels().contains_key(names::QUESTION_LABEL) {
+    let mut path = None;
+    let (answer, success) = if !K::IS_SESSION && object.labels().contains_key(names::QUESTION_LABEL)
+    {
         let _turn = asking.lock().await;
         (
             Ok(questions::answer_viewer(cluster, uplink, &object).await),
             "the operator answered",
         )
     } else {
-        (ask(cluster, uplink, &object).await, "the host answered")
+        let asked = ask(cluster, uplink, &object, K::IS_SESSION).await;
+        let response = asked.map(|(response, meeting)| {
+            path = meeting.and_then(|meeting| path_to(cluster, uplink, &meeting));
+            response
+        });
+        (response, "the host answered")
     };
     let (status, reason, message) = match &answer {
         Ok(_) => (ConditionStatus::True, ANSWERED, success),
@@ -119,15 +171,53 @@ async fn round(
         )],
         response: answer.ok(),
     };
-    let patch = Patch::Merge(json!({"metadata": {"uid": object.uid()}, "status": status}));
+    let mut patch = json!({"metadata": {"uid": object.uid()}, "status": status});
+    if let Some(path) = path {
+        patch["status"]["path"] = json!(path);
+    }
+    let patch = Patch::Merge(patch);
     if let Some(answered) = optional(api.patch_status(&name, &merging(), &patch)).await? {
         objects.replace(answered);
     }
     Ok(Next::After(KEPT_FOR))
 }
 
-/// The host's encrypted response.
-async fn ask(cluster: &Cluster, uplink: &Uplink, object: &Inspection) -> Result<String, Denial> {
+/// The path at which the API server passes the plugin on to an operator, by the first Service that fences ask.
+fn path_to(cluster: &Cluster, uplink: &Uplink, meeting: &Meeting) -> Option<String> {
+    let (host, port) = cluster
+        .fence
+        .as_ref()?
+        .ask
+        .split(',')
+        .next()?
+        .rsplit_once(':')?;
+    let (namespace, service) = (&cluster.namespace, host.split('.').next()?);
+    let (voter, id, ticket) = (&meeting.voter, meeting.id, meeting.ticket(&uplink.key()));
+    Some(format!(
+        "/api/v1/namespaces/{namespace}/services/{service}:{port}/proxy/sessions/{voter}/{id}/{ticket}"
+    ))
+}
+
+/// A meeting at one of the two sides spares a third member the traffic.
+fn choose_meeting(cluster: &Cluster, slice: &Slice, host: &MemberName) -> Meeting {
+    let has_address = |name: &&MemberName| {
+        let seat = slice.members.get(*name).and_then(|row| row.seat.as_ref());
+        slice.federation.voters.contains(*name) && seat.is_some_and(|seat| !seat.address.is_empty())
+    };
+    let voter = [&cluster.member, host].into_iter().find(has_address);
+    Meeting::new(
+        voter.unwrap_or(&slice.federation.leader).clone(),
+        Digest(cluster.entropy.bytes()),
+    )
+}
+
+/// The host's encrypted response, and the meeting of a shell or a tunnel.
+async fn ask(
+    cluster: &Cluster,
+    uplink: &Uplink,
+    object: &Inspection,
+    is_session: bool,
+) -> Result<(String, Option<Meeting>), Denial> {
     let mut slices = uplink.slice().clone();
     let slice = slices
         .borrow()
@@ -136,16 +226,30 @@ async fn ask(cluster: &Cluster, uplink: &Uplink, object: &Inspection) -> Result<
     let slice = slice.ok_or_else(|| {
         Denial::Unavailable("this member reaches no leader: see `kubectl hanse status`".into())
     })?;
-    let request = request_of(cluster, object)?;
+    let mut request = request_of(cluster, object)?;
+    if request.query.is_inspection() == is_session {
+        return Err(Denial::Refused(
+            "an Inspection asks for pods, Events and logs, and a Session for all else".into(),
+        ));
+    }
+    let mut chosen = None;
+    if let Query::Connect { meeting, .. } = &mut request.query {
+        chosen = Some(choose_meeting(cluster, &slice, &request.host));
+        meeting.clone_from(&chosen);
+    }
     let host = &request.host;
     let row = slice
         .members
         .get(host)
         .ok_or_else(|| Denial::Refused("it is no member of this federation".into()))?;
-    if slice.federation.level.min(row.level) < Level::INSPECTIONS {
+    let needed = if is_session {
+        Level::SESSIONS
+    } else {
+        Level::INSPECTIONS
+    };
+    if slice.federation.level.min(row.level) < needed {
         return Err(Denial::Refused(format!(
-            "it and the federation must be at level {}: upgrade their operators",
-            Level::INSPECTIONS
+            "it and the federation must be at level {needed}: upgrade their operators"
         )));
     }
     let signed = SignedRequest::sign(&slice.federation.id, &request, &uplink.key());
@@ -170,6 +274,7 @@ async fn ask(cluster: &Cluster, uplink: &Uplink, object: &Inspection) -> Result<
     // A retry succeeds if the host has just rotated its key.
     signed
         .accept(reply, &row.key)
+        .map(|response| (response, chosen))
         .ok_or_else(|| Denial::Unavailable("the response lacks the host's signature".into()))
 }
 
