@@ -68,6 +68,9 @@ pub const LEFT_BEHIND: &str = "LeftBehind";
 /// The reason of [`PROTECTED`] while the pods of a source lack their fences, or another member lacks a prerequisite of the application.
 pub const UNPREPARED: &str = "Unprepared";
 
+/// The reason of [`PROTECTED`] from a failed rehearsal until a rehearsal passes.
+pub const REHEARSAL_FAILED: &str = "RehearsalFailed";
+
 /// Reason of `Protected`: the host has yet to confirm a new follower or a shorter patience.
 pub const TERMS_PENDING: &str = "TermsPending";
 

@@ -23,7 +23,7 @@ pub use data::{
     CopyState, CopyStatus, DataCommit, DataConsistency, DataDriver, DataKeep, DataRejoin,
     DataRules, DataStatus, OlderCopy,
 };
-pub use drill::{DrillResult, DrillStatus};
+pub use drill::{DrillResult, DrillStatus, RehearsalStatus};
 pub use failover::{
     FailbackRules, FailoverRules, FailoverStatus, FencedBy, NEVER, OnDisconnect, SurgeWhen,
 };

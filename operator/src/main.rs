@@ -59,6 +59,12 @@ async fn act(action: Action) -> anyhow::Result<()> {
         Action::Mover(arguments) => move_volumes(arguments).await,
         Action::AwaitVolumes(paths) => await_volumes(paths).await,
         Action::ReadSnapshot { paths, listen } => read_snapshot(paths, listen).await,
+        Action::BorrowCopy {
+            paths,
+            source,
+            as_of,
+        } => borrow_copy(paths, source, as_of).await,
+        Action::AwaitIsolation { addresses } => probe::await_isolation(&addresses).await,
         Action::SaveDatabase { paths, epoch } => save_database(paths, epoch).await,
         Action::Backup(volume) => back_up(volume).await,
         Action::Restore(volume) => restore(&volume),
@@ -116,6 +122,12 @@ async fn await_volumes(paths: hanse_mover::Paths) -> anyhow::Result<()> {
 async fn read_snapshot(paths: hanse_mover::Paths, listen: SocketAddr) -> anyhow::Result<()> {
     let ended = until_stopped(move || hanse_mover::read_snapshot(paths, listen)).await?;
     ended.unwrap_or(Ok(()))
+}
+
+async fn borrow_copy(paths: hanse_mover::Paths, source: String, as_of: u64) -> anyhow::Result<()> {
+    let ended =
+        until_stopped(move || hanse_mover::borrow_copy(&paths, &source, as_of.into())).await?;
+    ended.context("stopped before the copy was restored")?
 }
 
 /// Fails if it is stopped first, because its success lets the database be deleted.

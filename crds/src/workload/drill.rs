@@ -1,4 +1,4 @@
-//! `status.lastDrill`.
+//! `status.lastDrill` and `status.lastRehearsal`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
@@ -37,4 +37,26 @@ pub enum DrillResult {
     Passed,
     /// A move or a probe failed.
     Failed,
+}
+
+/// The last run of `kubectl hanse drill --rehearse` that had a result.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RehearsalStatus {
+    /// The member that has started the copy.
+    #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
+    pub member: String,
+    /// The time at which the rehearsal ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
+    /// `Passed` or `Failed`. After a failure, `Protected` is false until a rehearsal passes.
+    pub result: DrillResult,
+    /// The duration of the rehearsal.
+    #[schemars(range(min = 0, max = 2_147_483_647))]
+    pub duration_seconds: i32,
+    /// The step that failed, and the cause. At most 1024 characters.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schemars(length(max = 1024))]
+    pub message: String,
 }

@@ -7,7 +7,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    data::DataStatus, drill::DrillStatus, failover::FailoverStatus, rollout::RolloutStatus,
+    data::DataStatus,
+    drill::{DrillStatus, RehearsalStatus},
+    failover::FailoverStatus,
+    rollout::RolloutStatus,
     traffic::TrafficStatus,
 };
 use crate::{
@@ -50,6 +53,9 @@ pub struct FederatedWorkloadStatus {
     /// The last run of `kubectl hanse drill`, with its result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_drill: Option<DrillStatus>,
+    /// The last run of `kubectl hanse drill --rehearse`, with its result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_rehearsal: Option<RehearsalStatus>,
     /// The pin and the failover delay in force. Set only in mode `Single`, with data, fences, a delay or a pin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<FailoverStatus>,

@@ -64,6 +64,8 @@ interface Workload {
   names: string[];
   protected: boolean | null;
   lagSeconds: number | null;
+  hasData: boolean;
+  rehearsal: { member: string; time?: string; result: string; durationSeconds: number } | null;
 }
 
 interface Details {

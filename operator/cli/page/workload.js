@@ -6,7 +6,6 @@ import {
   ago, answer, card, count, duration, heading, href, menu, meter, moveChip, problemNote, safetyStatus, stateTone, status, survival, table, tile,
 } from "./parts.js";
 import { resource, store } from "./store.js";
-import { dataStatus } from "./workloads.js";
 
 /** The hosts that are asked for pods, Events or logs, unless one is selected. */
 const ASKED_HOSTS = 8;
@@ -58,15 +57,32 @@ function statusCards({ status: { placements = [], standbys = [], conditions = []
 }
 
 /** @param {Workload} workload */
+function placeTile({ hosts, ready, desired }) {
+  const names = hosts.map((it) => it.member);
+  return tile("Runs in", names.length > 2 ? count(names.length, "member") : names.join(", ") || "No member", `${ready} of ${desired} replicas ready`);
+}
+
+/** @param {Workload} workload */
+function lossTile({ protected: isProtected, hasData, lagSeconds }) {
+  const label = "A loss now would cost";
+  if (!hasData) return tile(label, "No data", "It has no volumes");
+  if (lagSeconds === null) return tile(label, status("warn", "All data"), "No copy exists");
+  return tile(label, status(isProtected ? "good" : "warn", `${duration(lagSeconds)} of writes`), "The age of the best copy");
+}
+
+/** @param {Workload} workload */
+function proofTile({ rehearsal }) {
+  const label = "Recovery last proven";
+  if (!rehearsal) return tile(label, status("idle", "Never"), "Run kubectl hanse drill --rehearse");
+  const detail = `Rehearsed in ${rehearsal.member}, in ${duration(rehearsal.durationSeconds)}`;
+  const when = ago(rehearsal.time ?? null);
+  return tile(label, rehearsal.result === "Passed" ? status("good", when) : status("warn", ["Failed ", when]), detail);
+}
+
+/** @param {Workload} workload */
 function statusTab(workload) {
-  const tiles = h(
-    "div.tiles",
-    {},
-    tile("Ready replicas", `${workload.ready} of ${workload.desired}`, `Mode ${workload.mode}`),
-    tile("Hosts", count(workload.hosts.length, "member"), `${workload.hosts.filter((it) => it.state === "Ready").length} ready`),
-    tile("Survives the loss of", survival(workload.survives), "The largest such failure"),
-    tile("Data", dataStatus(workload), workload.protected === null ? "No volumes" : "Of the best copy"),
-  );
+  const survives = tile("Survives the loss of", survival(workload.survives), `Mode ${workload.mode}`);
+  const tiles = h("div.tiles", {}, placeTile(workload), lossTile(workload), proofTile(workload), survives);
   return [tiles, answer(resource(pathOf(workload), { revision: workload, everyMs: 5000 }), statusCards)];
 }
 

@@ -8,7 +8,7 @@ import {
 import { store } from "./store.js";
 
 /** @param {Workload} workload */
-export function dataStatus({ protected: isProtected, lagSeconds }) {
+function dataStatus({ protected: isProtected, lagSeconds }) {
   if (isProtected === null) return h("span.muted", {}, "–");
   if (lagSeconds === null) return status(isProtected ? "good" : "warn", isProtected ? "Protected" : "No copy");
   return status(isProtected ? "good" : "warn", `Lag ${duration(lagSeconds)}`);

@@ -1,9 +1,10 @@
 //! `kubectl hanse drill`: moves a workload off one host and back, and reports how its clients fared.
 
 mod probe;
+mod rehearse;
 mod report;
 
-use std::{net::IpAddr, time::Duration};
+use std::{net::IpAddr, path::PathBuf, time::Duration};
 
 use clap::Args;
 use hanse_core::{
@@ -33,9 +34,12 @@ use crate::{
     request::Workload,
 };
 
-/// Prove a failover: move a workload off one host and back, without losing a write.
+/// Prove a failover: rehearse it beside production, or move a workload off one host and back.
 ///
-/// The workload leaves the host as in a drain, and its host names are probed from this machine. If a name does not answer
+/// With --rehearse, a follower starts its newest copy in an isolated namespace, runs the --check, and removes the namespace. Production
+/// runs on.
+///
+/// Otherwise the workload leaves the host as in a drain, without losing a write, and its host names are probed from this machine. If a name does not answer
 /// beforehand, nothing moves. The report has the time of each step, the
 /// failed probes, and the writes that a real loss would have cost. The exit code is 1 if the drill fails. If this command is killed, the
 /// workload moves back by itself after --timeout and --hold.
@@ -44,13 +48,20 @@ pub(crate) struct Drill {
     /// Name of the `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
     #[arg(value_name = "WORKLOAD")]
     workload: String,
+    /// Start the newest copy in this follower of your own, and move nothing. Defaults to the follower with the newest copy.
+    #[arg(long, value_name = "MEMBER", num_args = 0..=1, require_equals = true, conflicts_with_all = ["from", "hold", "resolver"])]
+    #[allow(clippy::option_option, reason = "the flag has an optional value")]
+    rehearse: Option<Option<String>>,
+    /// A file with a Job that checks the application in the rehearsal's namespace.
+    #[arg(long, value_name = "FILE", requires = "rehearse")]
+    check: Option<PathBuf>,
     /// The host to leave. Defaults to the host with the most replicas.
     #[arg(long, value_name = "MEMBER", value_parser = dns_label)]
     from: Option<String>,
     /// How long the workload runs without that host.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
     hold: Duration,
-    /// The longest time for each of the two moves.
+    /// The longest time for a rehearsal, or for each of the two moves.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration)]
     timeout: Duration,
     /// Resolver for the host names. Defaults to the first in /etc/resolv.conf.
@@ -68,6 +79,9 @@ pub(crate) async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     let workload = Workload::read(client, namespace, &drill.workload).await?;
+    if let Some(member) = &drill.rehearse {
+        return Box::pin(rehearse::run(&workload, drill, member.as_deref(), streams)).await;
+    }
     let member = choose_host(&workload.status, drill.from.as_deref())
         .map_err(|why| workload.refusal(&why))?;
     let seconds = u32::try_from(drill.timeout.saturating_add(drill.hold).as_secs()).ok();
@@ -185,12 +199,7 @@ impl Run<'_> {
     }
 
     async fn send(&self, request: Steering) -> Result<(), Failure> {
-        self.workload
-            .send(ROLLOUT_ANNOTATION, &json!(request))
-            .await?;
-        self.workload
-            .await_result(ROLLOUT_ANNOTATION, self.drill.timeout, |_| Some(Ok(())))
-            .await
+        steer(self.workload, request, self.drill.timeout).await
     }
 
     async fn steps(&self, streams: &mut Streams<'_>) -> Vec<Step> {
@@ -233,6 +242,14 @@ impl Run<'_> {
             Err(failure) => Err(failure.to_string()),
         }
     }
+}
+
+/// Waits until the ledger has the request.
+async fn steer(workload: &Workload, request: Steering, within: Duration) -> Result<(), Failure> {
+    workload.send(ROLLOUT_ANNOTATION, &json!(request)).await?;
+    workload
+        .await_result(ROLLOUT_ANNOTATION, within, |_| Some(Ok(())))
+        .await
 }
 
 async fn timed(name: &'static str, step: impl Future<Output = Result<(), String>>) -> Step {

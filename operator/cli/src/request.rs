@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use crate::{
     failure::{Asked, Failure},
     federation::{self, WORKLOADS},
+    inspect::Inspector,
     prose::clean,
     question,
 };
@@ -58,6 +59,10 @@ impl Workload {
 
     fn api(&self) -> Api<FederatedWorkload> {
         Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    pub(crate) fn inspector(&self) -> Inspector {
+        Inspector::of(self.client.clone(), &self.namespace, &self.name)
     }
 
     /// `text` with this workload's name in its commands.

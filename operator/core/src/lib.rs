@@ -37,8 +37,8 @@ pub use ledger::{
 pub use liveness::{active, election, failsafe, fence, lease, suspicion};
 pub use model::{
     attestation, capacity, cause, data, description, domain, exported, grant, health, isolation,
-    jurisdiction, price, reason, report, rights, rollout, selector, source, tenure, traffic, usage,
-    workload, zone,
+    jurisdiction, price, reason, rehearsal, report, rights, rollout, selector, source, tenure,
+    traffic, usage, workload, zone,
 };
 pub use proof::{audit_report, backup, checkpoint, evidence, known_owners, statement};
 pub use query::{checkup, inquiry, inspection, offers, trial};

@@ -14,6 +14,7 @@ pub mod isolation;
 pub mod jurisdiction;
 pub mod price;
 pub mod reason;
+pub mod rehearsal;
 pub mod report;
 pub mod rights;
 pub mod rollout;

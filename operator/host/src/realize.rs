@@ -31,6 +31,7 @@
 //! | [`apply`] | applies the objects in waves |
 //! | [`gates`] | tests a new revision, and sends the verdict |
 //! | [`restarts`] | deletes stuck pods, and pods that the owner names |
+//! | [`rehearse`] | starts a copy in an isolated namespace |
 //! | [`trial`], [`inspect`] | answer the leader's dry runs, and an owner's requests for pods, logs and shells |
 //! | [`round`] | takes one placement through the steps |
 //! | [`follow`] | marks workloads for a round |
@@ -59,6 +60,7 @@ mod ledger;
 mod metrics;
 mod objects;
 mod prerequisites;
+mod rehearse;
 mod remove;
 mod restarts;
 mod round;

@@ -111,6 +111,7 @@ pub fn owned(hosts: BTreeMap<MemberName, HostStanding>) -> OwnedWorkload {
         lineage: None,
         rollout: None,
         drill: None,
+        records: None,
         tenure: None,
         name_reports: BTreeMap::new(),
     }

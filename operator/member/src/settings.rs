@@ -60,6 +60,23 @@ pub enum Action {
         #[arg(long, value_name = "ADDRESS")]
         listen: SocketAddr,
     },
+    /// Restore the copy that a follower has pinned. The operator starts it for a rehearsal.
+    BorrowCopy {
+        #[command(flatten)]
+        paths: hanse_mover::Paths,
+        /// The address of the follower's mover.
+        #[arg(long, value_name = "HOST:PORT")]
+        source: String,
+        /// The time of the copy, in milliseconds since 1970.
+        #[arg(long)]
+        as_of: u64,
+    },
+    /// Wait until this pod reaches none of these addresses. It runs as an init container in a rehearsal.
+    AwaitIsolation {
+        /// HOST:PORT of a server outside the namespace
+        #[arg(required = true)]
+        addresses: Vec<String>,
+    },
     /// Save the files of a stopped database. The operator starts it for `data.rejoin: Automatic`.
     SaveDatabase {
         #[command(flatten)]

@@ -1,6 +1,6 @@
 //! A follower: it fetches copies and restores them.
 
-use std::time::SystemTime;
+use std::{sync::Arc, time::SystemTime};
 
 use anyhow::Result;
 
@@ -9,6 +9,7 @@ use crate::{
     apply::{self, Memory},
     gaps::Gaps,
     identity::{Content, Position},
+    loan::Pin,
     older::{self, Listed, Reason},
     orders, overwrite,
     problem::{self, Cause, contain},
@@ -33,6 +34,7 @@ pub struct Follower {
     /// Whether this process has tried to put the files of a former primary into the store.
     has_seeded: bool,
     memory: Memory,
+    pub(crate) pin: Arc<Pin>,
 }
 
 impl Follower {
@@ -48,6 +50,7 @@ impl Follower {
             has_inspected: false,
             has_seeded: false,
             memory: Memory::default(),
+            pin: Arc::default(),
         })
     }
 
@@ -296,6 +299,12 @@ impl Follower {
 
     /// Forgets, prunes and repairs as the outcome of an attempt requires. A failure here fails no copy.
     pub(crate) fn tidy(&mut self, outcome: &Result<()>) {
+        let unpinned = self.pin.lock_if_unused();
+        let cause = outcome.as_ref().err().and_then(problem::cause);
+        // The next copy matters more than a rehearsal.
+        if unpinned.is_none() && !matches!(cause, Some(Cause::StoreFull | Cause::Damaged)) {
+            return;
+        }
         let (store, volumes) = (&mut self.store, &self.paths.volumes);
         let tidied = contain(|| match outcome {
             Err(error) if !error.is::<Gaps>() => {

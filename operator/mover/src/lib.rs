@@ -30,6 +30,7 @@ mod handshake;
 mod identity;
 mod link;
 pub mod listen;
+mod loan;
 mod local;
 mod mode;
 mod moment;
@@ -78,6 +79,7 @@ use parking_lot::Mutex;
 pub use crate::{
     arguments::{Arguments, Paths, Role},
     follower::Follower,
+    loan::borrow_copy,
     pause::{Pausable, obey_pauses},
     primary::Primary,
     problem::Cause,
@@ -86,6 +88,7 @@ pub use crate::{
     state::Received,
 };
 use crate::{
+    loan::Lender,
     rewind::Rewind,
     siblings::Siblings,
     status::{Age, Status},
@@ -153,12 +156,17 @@ fn run_with(
         Role::Follower => {
             let source = arguments.source.context("a follower needs --source")?;
             let (secret_file, probed) = (arguments.paths.secret_file.clone(), status.clone());
-            let follower = Follower::open(arguments.paths, &source)?;
+            let follower = Follower::open(arguments.paths.clone(), &source)?;
             let (trigger, requests) = mpsc::sync_channel(1);
             *status.lock() = Status {
                 ready: true,
                 age: follower.as_of().map(Age::since),
                 trigger: Some(trigger),
+                lender: Some(Lender::new(
+                    follower.pin.clone(),
+                    arguments.paths,
+                    arguments.listen,
+                )),
                 ..Status::default()
             };
             status::start(status_listener, status.clone())?;

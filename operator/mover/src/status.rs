@@ -1,5 +1,5 @@
 //! The status endpoints: `GET /readyz`, `GET /metrics` and `POST /copy`. With `?handover=EPOCH` the copy is the last copy of that handover.
-//! `/snapshots` is for the operator's part in [`crate::snapshot`].
+//! `/snapshots` is for the operator's part in [`crate::snapshot`], and `POST /loan` pins a copy for [`crate::loan`].
 
 use std::{
     fmt::Write as _,
@@ -13,6 +13,7 @@ use std::{
 use parking_lot::Mutex;
 
 use crate::{
+    loan::Lender,
     net::{self, Until},
     older::Listed,
     snapshot::Snapshots,
@@ -72,6 +73,8 @@ pub(crate) struct Status {
     pub trigger: Option<SyncSender<()>>,
     /// The orders of a primary that copies from snapshots.
     pub snapshots: Option<Arc<Snapshots>>,
+    /// The copies of a follower for rehearsals.
+    pub lender: Option<Arc<Lender>>,
 }
 
 /// Serves the endpoints in the background.
@@ -99,6 +102,7 @@ fn exchange(mut stream: &TcpStream, status: &Mutex<Status>) -> io::Result<()> {
             let body = lines.next().transpose()?.unwrap_or_default();
             take_answer(&snapshots, query, &body)
         }
+        _ if request.starts_with("POST /loan ") => pin_copy(status),
         _ => answer(&request, &mut status.lock()),
     };
     let headers = "Content-Type: text/plain; version=0.0.4; charset=utf-8\r\nConnection: close";
@@ -112,6 +116,15 @@ fn exchange(mut stream: &TcpStream, status: &Mutex<Status>) -> io::Result<()> {
     // Closing with an unread body would reset the connection.
     stream.shutdown(Shutdown::Write)?;
     io::copy(&mut reader, &mut io::sink()).map(drop)
+}
+
+fn pin_copy(status: &Mutex<Status>) -> (&'static str, String) {
+    let lender = status.lock().lender.clone();
+    match lender.map(|lender| lender.pin_newest()) {
+        Some(Ok(as_of_ms)) => ("200 OK", as_of_ms.to_string()),
+        Some(Err(error)) => ("503 Service Unavailable", crate::problem::message(&error)),
+        None => ("409 Conflict", "only a follower lends its copy".to_owned()),
+    }
 }
 
 fn take_answer(snapshots: &Snapshots, query: &str, body: &str) -> (&'static str, String) {

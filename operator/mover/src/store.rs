@@ -18,6 +18,8 @@ use crate::{
     state::{self, State},
 };
 
+/// The directory of the repository in the store.
+pub(crate) const REPOSITORY: &str = "repository";
 /// The password for `restic`. It is no secret: the store holds the same data as the volumes next to it.
 const PASSWORD: &str = "hanse";
 /// The cost of scrypt is negligible, since a public password needs no protection from guessing.
@@ -48,7 +50,7 @@ pub(crate) struct Store {
 
 impl Store {
     pub(crate) fn open(directory: &Path) -> Result<Self> {
-        let files = Local(directory.join("repository"));
+        let files = Local(directory.join(REPOSITORY));
         files
             .clear_drafts()
             .map_err(|error| of_store(error.into()))?;
@@ -80,10 +82,7 @@ impl Store {
             if self.files.list(FileType::Config)?.is_empty() {
                 return create(&self.files);
             }
-            let credentials = Credentials::Password(PASSWORD.to_owned());
-            backend::repository(self.files.clone())?
-                .open(&credentials)
-                .map_err(of_rustic)
+            open_existing(self.files.clone())
         };
         open().map_err(of_store)
     }
@@ -105,6 +104,13 @@ impl Store {
     pub(crate) fn indexed(&self) -> Result<Indexed> {
         self.repository()?.to_indexed().map_err(damaged)
     }
+}
+
+pub(crate) fn open_existing(files: Local) -> Result<Repository<OpenStatus>> {
+    let credentials = Credentials::Password(PASSWORD.to_owned());
+    backend::repository(files)?
+        .open(&credentials)
+        .map_err(of_rustic)
 }
 
 /// Makes a snapshot of the `files` below `volumes`. It reads the files that differ from `parent`.

@@ -133,6 +133,7 @@ impl Fleet {
         let in_eu = usize::from(number.is_multiple_of(10));
         let workload = Workload {
             proof: self.proof.clone(),
+            records: None,
             spec: self.specs[in_eu][version].clone(),
             home: "member-0".parse()?,
             generation: Generation(self.index),

@@ -1,6 +1,6 @@
 //! A workload as the page shows it: a short row for the list, and its details. Neither has a manifest, which may hold a Secret.
 
-use hanse_crds::{FederatedWorkload, PlacementMode, PlacementState, Survives};
+use hanse_crds::{FederatedWorkload, PlacementMode, PlacementState, RehearsalStatus, Survives};
 use kube::ResourceExt as _;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -30,6 +30,10 @@ pub(super) struct Summary {
     protected: Option<bool>,
     /// The lag of its best copy.
     lag_seconds: Option<i64>,
+    /// Whether it has data, with or without a copy.
+    has_data: bool,
+    /// Its last rehearsal.
+    rehearsal: Option<RehearsalStatus>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -48,6 +52,7 @@ impl Summary {
         let names = status.iter().flat_map(|it| &it.traffic);
         let data = status.and_then(|it| it.data.as_ref());
         let copies = data.iter().flat_map(|it| &it.copies);
+        let mut conditions = status.iter().flat_map(|it| &it.conditions);
         let hosts = row.placements.into_iter().map(|it| Host {
             member: it.member,
             replicas: it.replicas,
@@ -66,6 +71,8 @@ impl Summary {
             hosts: hosts.collect(),
             names: names.map(|it| clean(&it.host)).collect(),
             protected: row.protected,
+            has_data: workload.spec.data.is_some() || conditions.any(|it| it.reason == "NoCopy"),
+            rehearsal: row.last_rehearsal,
             lag_seconds: copies.filter_map(|it| it.lag_seconds).min(),
         }
     }

@@ -94,6 +94,8 @@ pub(crate) struct WorkloadRow {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_drill: Option<DrillStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_rehearsal: Option<hanse_crds::RehearsalStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) failover: Option<FailoverStatus>,
 }
 
@@ -244,6 +246,7 @@ impl WorkloadRow {
             fencing: status.fencing,
             epoch: status.epoch,
             last_drill: status.last_drill,
+            last_rehearsal: status.last_rehearsal,
             failover: status.failover,
             at_risk,
             healthy: because.is_none(),

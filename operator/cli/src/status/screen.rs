@@ -247,6 +247,14 @@ fn remarks(row: &WorkloadRow, paint: Paint) -> String {
         );
         remarks.push(crate::prose::clean(line.trim_end()));
     }
+    if let Some(last) = &row.last_rehearsal {
+        let time = last.time.as_ref().map(|time| time.0).unwrap_or_default();
+        let line = format!(
+            "Last rehearsal in {}, at {time}: {:?} after {} s",
+            last.member, last.result, last.duration_seconds
+        );
+        remarks.push(crate::prose::clean(&line));
+    }
     remarks
         .iter()
         .map(|remark| faint(&wrap("    ", remark, WIDTH), paint))

@@ -488,6 +488,10 @@ impl Command {
                 request: Steering::JudgeDrill { .. },
                 ..
             } => (Lane::Member, Level::DRILL_RESULTS),
+            Self::Steer {
+                request: Steering::JudgeRehearsal { .. },
+                ..
+            } => (Lane::Member, Level::SESSIONS),
             Self::ConfirmTerms { .. }
             | Self::Steer {
                 request: Steering::Pin | Steering::Unpin | Steering::DeclareOff { .. },

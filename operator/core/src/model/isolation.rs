@@ -6,7 +6,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub use self::network::{InvalidNetwork, Network};
 use crate::workload::GroupKind;
@@ -55,6 +55,20 @@ pub fn allows_cluster_scoped(labels: &BTreeMap<String, String>) -> bool {
     labels
         .get(CLUSTER_SCOPED_LABEL)
         .is_some_and(|value| value == "allowed")
+}
+
+/// The egress rules of a `NetworkPolicy` for any DNS server.
+#[must_use]
+pub fn dns_rules() -> [Value; 2] {
+    let ports =
+        |port: u16| ["UDP", "TCP"].map(|protocol| json!({"protocol": protocol, "port": port}));
+    let namespaces = json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["kube-system", "openshift-dns"]});
+    // A policy names the port of the pod, not of the Service. CoreDNS has these on OpenShift and Gardener.
+    let unprivileged = [5353, 8053].map(ports).concat();
+    [
+        json!({"ports": ports(53)}),
+        json!({"to": [{"namespaceSelector": {"matchExpressions": [namespaces]}}], "ports": unprivileged}),
+    ]
 }
 
 /// How an administrator allows cluster-scoped objects from a namespace.

@@ -169,6 +169,12 @@ pub enum Steering {
         member: MemberName,
         verdict: Verdict,
     },
+    /// Records the result of a rehearsal in `member`, which has taken `seconds`.
+    JudgeRehearsal {
+        member: MemberName,
+        seconds: u32,
+        verdict: Verdict,
+    },
     /// Suspends the automatic failover of a `Single`, so that its host needs no lease.
     Pin,
     /// Ends a pin, once the host has confirmed that.
@@ -194,6 +200,32 @@ pub struct Drill {
     /// Its result, unless it is under way or its command was killed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
+}
+
+/// The last rehearsal of a workload that had a result.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Rehearsal {
+    /// The member that has run it.
+    pub member: MemberName,
+    /// Its end, in seconds since 1970 by the leader's clock.
+    pub time: i64,
+    /// Its duration.
+    pub seconds: u32,
+    /// Why it has failed; `None` if it has passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
+}
+
+/// The facts about a workload's recovery that its owner's members have recorded. No plan depends on them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[non_exhaustive]
+pub struct Records {
+    /// Its last rehearsal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<Rehearsal>,
 }
 
 /// The last restarts that the owner asked for.

@@ -18,7 +18,10 @@ pub use self::{
     pods::{Container, EventRow, Ownership, PodRow},
     session::{Meeting, PodCredentials, PodRequest, SESSION_SERVER_NAME, find_pod, find_pod_of},
 };
-use crate::id::{FederationId, MemberName, PrivateKey, PublicKey, Signature, WorkloadKey};
+use crate::{
+    id::{FederationId, MemberName, PrivateKey, PublicKey, Signature, WorkloadKey},
+    rehearsal::{Plan, Progress},
+};
 
 /// The longest request, in bytes of JSON: a key, and a cursor for each of [`MAX_CONTAINERS`].
 pub const MAX_REQUEST_BYTES: usize = 64 * 1024;
@@ -47,6 +50,13 @@ pub enum Query {
         #[serde(default)]
         meeting: Option<Meeting>,
     },
+    /// The state of a rehearsal. The host ends a rehearsal about which it is no longer asked.
+    Rehearse {
+        /// A random number.
+        id: u64,
+        /// Begins the rehearsal, unless it runs.
+        plan: Option<Plan>,
+    },
 }
 
 impl Query {
@@ -69,6 +79,8 @@ pub enum Response {
     Logs(LogPage),
     /// The host waits at the meeting.
     Connected(PodCredentials),
+    /// The state of the rehearsal.
+    Rehearsing(Progress),
 }
 
 /// A query for one host.

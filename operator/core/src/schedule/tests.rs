@@ -157,6 +157,7 @@ impl Federation {
         self.index += 1;
         let workload = Workload {
             proof: proof.into(),
+            records: None,
             longest_grace: spec.grace_seconds(),
             spec: spec.into(),
             home: "acme-1".parse().unwrap(),

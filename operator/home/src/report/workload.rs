@@ -124,6 +124,7 @@ pub(super) fn status(
         fill(&mut status, question.slice, owned);
         status.data = data::status(question.slice, question.key, owned, now);
         status.last_drill = owned.drill.as_deref().map(drill::status);
+        status.last_rehearsal = drill::rehearsal(owned);
         status.failover = tenure::status(question.slice, owned);
         status.rollout = rollout::status(question.key, owned);
     }
@@ -375,9 +376,10 @@ fn findings(
     let of_data = data::protection(question.key, owned, &status.excluded);
     let of_data = tenure::set_aside(question.key, owned)
         .or_else(|| Finding::worse(of_data, tenure::unconfirmed(owned)));
+    let of_source = Finding::worse(of_data, source::protection(owned, question.problem));
     findings.extend(Finding::worse(
-        of_data,
-        source::protection(owned, question.problem),
+        of_source,
+        drill::protection(question.key, owned),
     ));
     if let Some(unwritable) = data::unwritable(slice, question.key, owned)
         && let Some(ready) = findings

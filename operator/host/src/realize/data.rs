@@ -18,7 +18,10 @@ mod start;
 use hanse_core::id::WorkloadKey;
 use hanse_operator_member::cluster::agenda::Agenda;
 
-pub(super) use self::mover::Orders;
+pub(super) use self::{
+    mover::Orders,
+    polls::{address_of, pod_client, running},
+};
 use super::{
     source::Sources,
     state::{chore::Chore, copy::Target},

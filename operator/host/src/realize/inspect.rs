@@ -25,7 +25,7 @@ use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use self::session::Session;
-use super::{objects::scope::Scope, stores::Stores};
+use super::{objects::scope::Scope, rehearse::Rehearsals, stores::Stores};
 
 /// The time for all calls of one request.
 const WITHIN: Duration = Duration::from_secs(10);
@@ -50,16 +50,18 @@ type Opened = (Session, Request, PublicKey);
 
 pub(super) struct Inspector<'a> {
     stores: &'a Stores<'a>,
+    rehearsals: &'a Rehearsals<'a>,
     opened: mpsc::UnboundedSender<Opened>,
     /// The open sessions of each owner, which bound `opened`.
     sessions: Mutex<BTreeMap<OwnerName, usize>>,
 }
 
 /// Answers until it is dropped.
-pub(super) async fn answer_inspections<'a>(stores: &'a Stores<'a>) {
+pub(super) async fn answer_inspections<'a>(stores: &'a Stores<'a>, rehearsals: &'a Rehearsals<'a>) {
     let (opened, sessions) = mpsc::unbounded();
     let inspector = Inspector {
         stores,
+        rehearsals,
         opened,
         sessions: Mutex::default(),
     };
@@ -168,6 +170,11 @@ impl Inspector<'_> {
             Query::Pods | Query::Events => Visibility::Pods,
             Query::Logs(_) => Visibility::Logs,
             Query::Connect { .. } => Visibility::Exec,
+            Query::Rehearse { .. } => {
+                return Err(Denial::Refused(
+                    "only a cluster of the workload's owner runs a rehearsal".into(),
+                ));
+            }
         };
         if hosting.visibility(&request.workload) < needed {
             return Err(Denial::Refused(format!(
@@ -208,6 +215,10 @@ impl Inspector<'_> {
             Query::Logs(query) => Ok(Response::Logs(
                 logs::page(cluster, &scope().await?, query).await,
             )),
+            Query::Rehearse { id, plan } => self
+                .rehearsals
+                .ask(&request.workload, *id, plan.as_ref())
+                .map(Response::Rehearsing),
             Query::Connect { pod, meeting } => {
                 let meeting = meeting
                     .clone()

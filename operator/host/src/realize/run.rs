@@ -34,6 +34,7 @@ use super::{
         pod_lists::PodLists, waits::Waits,
     },
     prerequisites::Prerequisites,
+    rehearse::Rehearsals,
     remove::{Remover, stop::Stopper, strays::ask_about_strays},
     restarts::Restarts,
     round::Rounds,
@@ -150,6 +151,7 @@ async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
     let (stores, reporter, guests) = (rounds.stores, rounds.reporter, rounds.guests);
     let (cluster, agenda, live) = (stores.cluster, stores.agenda, stores.live);
     let triggers = &Triggers { stores, reporter };
+    let rehearsals = &Rehearsals::new(stores, rounds.inputs);
     let trials = Trials {
         stores,
         inputs: rounds.inputs,
@@ -179,7 +181,8 @@ async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
         stop.run_until_cancelled(triggers.follow_lease(agenda)),
         stop.run_until_cancelled(triggers.follow_surroundings(agenda)),
         stop.run_until_cancelled(trials.answer_trials()),
-        stop.run_until_cancelled(answer_inspections(stores).boxed()),
+        stop.run_until_cancelled(answer_inspections(stores, rehearsals).boxed()),
+        stop.run_until_cancelled(rehearsals.run(stop).boxed()),
         stop.run_until_cancelled(stores.autoscalers.follow(&cluster.client, live, stop)),
         stop.run_until_cancelled(ask_about_strays(stores.ledger, stores.inventories)),
         rounds.gates.check_gates(stop).boxed(),

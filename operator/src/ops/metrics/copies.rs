@@ -1,4 +1,4 @@
-//! The lag of each copy of this owner's data, from the slice at each scrape. The labels name workloads with `spec.data` and members.
+//! The lag of each copy of this owner's data and the last rehearsals, from the slice at each scrape. The labels name workloads with `spec.data` and members.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,7 +20,24 @@ pub struct CopyMetrics {
     clock: Clock,
     lag: GaugeVec,
     protected: GaugeVec,
+    /// The gauges of [`REHEARSAL`].
+    rehearsal: [GaugeVec; 3],
 }
+
+const REHEARSAL: [(&str, &str); 3] = [
+    (
+        "hanse_rehearsal_timestamp_seconds",
+        "End of the last rehearsal of a workload, in seconds since 1970.",
+    ),
+    (
+        "hanse_rehearsal_passed",
+        "1 if the last rehearsal of a workload has passed, else 0.",
+    ),
+    (
+        "hanse_rehearsal_duration_seconds",
+        "Duration of the last rehearsal of a workload.",
+    ),
+];
 
 impl CopyMetrics {
     /// A collector to register.
@@ -33,12 +50,39 @@ impl CopyMetrics {
             "hanse_data_protected",
             "1 while a follower has a copy within maxLoss, else 0.",
         );
+        let [time, passed, duration] =
+            REHEARSAL.map(|(name, help)| GaugeVec::new(Opts::new(name, help), &["workload"]));
         Ok(Self {
+            rehearsal: [time?, passed?, duration?],
             slices,
             clock,
             lag: GaugeVec::new(lag, &["workload", "member"])?,
             protected: GaugeVec::new(protected, &["workload"])?,
         })
+    }
+
+    fn gauges(&self) -> impl Iterator<Item = &GaugeVec> {
+        [&self.lag, &self.protected]
+            .into_iter()
+            .chain(&self.rehearsal)
+    }
+
+    fn show_rehearsals(&self, slice: &Slice) {
+        for (key, owned) in &slice.workloads {
+            let Some(last) = owned.records.as_ref().and_then(|it| it.rehearsal.as_ref()) else {
+                continue;
+            };
+            let time = Duration::from_secs(last.time.unsigned_abs()).as_secs_f64();
+            for (gauge, value) in self.rehearsal.iter().zip([
+                time,
+                last.failure.is_none().into(),
+                last.seconds.into(),
+            ]) {
+                gauge
+                    .with_label_values(&[format!("{}/{}", key.namespace, key.name)])
+                    .set(value);
+            }
+        }
     }
 
     fn show(&self, slice: &Slice) {
@@ -62,15 +106,15 @@ impl CopyMetrics {
 
 impl Collector for CopyMetrics {
     fn desc(&self) -> Vec<&Desc> {
-        [self.lag.desc(), self.protected.desc()].concat()
+        self.gauges().flat_map(Collector::desc).collect()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        self.lag.reset();
-        self.protected.reset();
+        self.gauges().for_each(GaugeVec::reset);
         if let Some(slice) = (self.slices)() {
             self.show(&slice);
+            self.show_rehearsals(&slice);
         }
-        [self.lag.collect(), self.protected.collect()].concat()
+        self.gauges().flat_map(Collector::collect).collect()
     }
 }

@@ -11,7 +11,7 @@ use crate::{
     data::Lineage,
     id::{Generation, MemberName, WorkloadKey},
     level::Level,
-    rollout::{Drill, Progress},
+    rollout::{Drill, Progress, Records},
     schedule::{Diagnosis, Shortage},
     shared,
     tenure::Tenure,
@@ -52,6 +52,9 @@ pub struct OwnedWorkload {
     /// Its last drill.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drill: Option<Box<Drill>>,
+    /// The records of its recovery.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub records: Option<Box<Records>>,
     /// The terms of its host, if it is a `Single` that can outlast a lease.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenure: Option<Box<Tenure>>,
@@ -104,6 +107,8 @@ struct Sent {
     #[serde(default)]
     drill: Option<Box<Drill>>,
     #[serde(default)]
+    records: Option<Box<Records>>,
+    #[serde(default)]
     tenure: Option<Box<Tenure>>,
     #[serde(default)]
     name_reports: NameReports,
@@ -127,6 +132,7 @@ impl TryFrom<Sent> for OwnedWorkload {
             lineage: sent.lineage,
             rollout: sent.rollout,
             drill: sent.drill,
+            records: sent.records,
             tenure: sent.tenure,
             name_reports: sent.name_reports,
         })

@@ -19,7 +19,7 @@ use crate::{
     command::Failure,
     data::{Lineage, Orders, Role},
     id::{Digest, Epoch, Generation, MemberName, WorkloadKey},
-    rollout::{Assignment, Drill, Progress, Restarts},
+    rollout::{Assignment, Drill, Progress, Records, Restarts},
     schedule::{Diagnosis, Shortage},
     tenure::Tenure,
     traffic::NameReports,
@@ -291,6 +291,8 @@ pub(super) struct WorkloadPart {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     drill: Option<Box<Drill>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    records: Option<Box<Records>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     tenure: Option<Box<Tenure>>,
     #[serde(default, skip_serializing_if = "NameReports::is_empty")]
     name_reports: NameReports,
@@ -312,6 +314,7 @@ impl Row for OwnedWorkload {
             lineage: self.lineage.clone(),
             name_reports: self.name_reports.clone(),
             drill: self.drill.clone(),
+            records: self.records.clone(),
             tenure: self.tenure.clone(),
             rollout: self.rollout.clone(),
         }
@@ -331,6 +334,7 @@ impl Row for OwnedWorkload {
             lineage: part.lineage,
             name_reports: part.name_reports,
             drill: part.drill,
+            records: part.records,
             tenure: part.tenure,
             rollout: part.rollout,
         }

@@ -158,6 +158,7 @@ pub(super) fn workload(
         removed: row.removed,
         lineage: row.lineage.clone(),
         drill: row.drill.clone(),
+        records: row.records.clone(),
         tenure: row.tenure.clone(),
         hosts: hosts(state, standing, key),
         diagnosis: standing.diagnoses.get(key).cloned().unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! The start, the end and the result of a drill.
+//! The start, the end and the result of a drill, and the result of a rehearsal.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::{
     health::bounded,
     id::{MemberName, WorkloadKey},
     level::Level,
-    rollout::{Drill, MAX_DRILL_SECONDS, Verdict},
+    rollout::{Drill, MAX_DRILL_SECONDS, Rehearsal, Verdict},
 };
 
 impl State {
@@ -49,6 +49,28 @@ impl State {
             ended: seconds == 0 && last.is_some_and(|last| last.member == member && last.ended),
             verdict: None,
             member,
+        })
+    }
+
+    pub(super) fn rehearsal(
+        &self,
+        member: MemberName,
+        seconds: u32,
+        verdict: &Verdict,
+    ) -> Result<Rehearsal, Rejection> {
+        let failure = match verdict {
+            Verdict::Passed => None,
+            Verdict::Failed(cause) => Some(bounded(cause)),
+            Verdict::Inconclusive(_) => {
+                return Err(Rejection::invalid("a refused rehearsal has no result"));
+            }
+        };
+        let time = (self.time_ms / 1_000).cast_signed();
+        Ok(Rehearsal {
+            member,
+            time,
+            seconds,
+            failure,
         })
     }
 

@@ -174,6 +174,7 @@ fn workload(index: u64, home: MemberName, signed: &SignedCommand, spec: Workload
         rollout: None,
         restarts: None,
         drill: None,
+        records: None,
         tenure: None,
     }
 }

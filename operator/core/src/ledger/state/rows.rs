@@ -19,7 +19,7 @@ use crate::{
     keyring::Link,
     level::Level,
     reason::Reason,
-    rollout::{Drill, Progress, Restarts},
+    rollout::{Drill, Progress, Records, Restarts},
     shared,
     tenure::Tenure,
     voucher::Voucher,
@@ -295,6 +295,8 @@ pub struct Workload {
     pub restarts: Option<Box<Restarts>>,
     /// Its last drill.
     pub drill: Option<Box<Drill>>,
+    /// The records of its recovery.
+    pub records: Option<Box<Records>>,
     /// The terms of its host, if it is a `Single` that can outlast a lease.
     pub tenure: Option<Box<Tenure>>,
 }
@@ -382,6 +384,8 @@ struct StoredWorkload {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     drill: Option<Box<Drill>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    records: Option<Box<Records>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     tenure: Option<Box<Tenure>>,
 }
 
@@ -402,6 +406,7 @@ impl From<Workload> for StoredWorkload {
             rollout,
             restarts,
             drill,
+            records,
             tenure,
         }: Workload,
     ) -> Self {
@@ -419,6 +424,7 @@ impl From<Workload> for StoredWorkload {
             rollout: rollout.map(|rollout| rollout.progress),
             restarts,
             drill,
+            records,
             tenure,
         }
     }
@@ -437,6 +443,7 @@ impl TryFrom<StoredWorkload> for Workload {
                 .map(|progress| Box::new(Rollout { newest, progress })),
             restarts: stored.restarts,
             drill: stored.drill,
+            records: stored.records,
             tenure: stored.tenure,
             proof: stored.proof,
             home: stored.home,

@@ -63,6 +63,14 @@ impl State {
             Steering::Drill { member, seconds } => {
                 row.drill = Some(self.drill(key, &row, member, seconds)?.into());
             }
+            Steering::JudgeRehearsal {
+                member,
+                seconds,
+                verdict,
+            } => {
+                row.records.get_or_insert_default().rehearsal =
+                    Some(self.rehearsal(member, seconds, &verdict)?);
+            }
             Steering::Pin => return self.pin(index, key, true),
             Steering::Unpin => return self.pin(index, key, false),
             Steering::DeclareOff { lost } => return self.declare_off(index, key, lost),

@@ -98,6 +98,7 @@ impl State {
             // A lost host may still run the deleted workload of this name.
             tenure: self.workloads.get(key).and_then(|row| row.tenure.clone()),
             drill: existing.and_then(|row| row.drill.clone()),
+            records: existing.and_then(|row| row.records.clone()),
             home,
             generation: Generation(index),
             born: existing.map_or(Generation(index), |row| row.born),

@@ -463,6 +463,7 @@ fn place_single(state: &mut State, grace_seconds: Option<u32>) {
         rollout: None,
         restarts: None,
         drill: None,
+        records: None,
         tenure: None,
     };
     state.workloads.insert(key.clone(), workload);

@@ -324,7 +324,8 @@ impl WorkloadSpec {
     }
 
     /// Whether its data driver runs a database in every member.
-    pub(crate) fn has_database(&self) -> bool {
+    #[must_use]
+    pub fn has_database(&self) -> bool {
         self.driver()
             .is_some_and(|driver| driver.custom_kind.is_some())
     }

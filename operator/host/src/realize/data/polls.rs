@@ -39,7 +39,7 @@ struct Poll {
 }
 
 /// The client for requests to the pods that copy data.
-pub(super) fn pod_client() -> Option<reqwest::Client> {
+pub(crate) fn pod_client() -> Option<reqwest::Client> {
     let builder = http_builder()
         .redirect(Policy::none())
         .no_proxy()
@@ -53,14 +53,14 @@ pub(super) fn pod_client() -> Option<reqwest::Client> {
 }
 
 /// Selects the running pods with these labels.
-pub(super) fn running(selector: &str) -> ListParams {
+pub(crate) fn running(selector: &str) -> ListParams {
     ListParams::default()
         .labels(selector)
         .fields("status.phase=Running")
 }
 
 /// The address of a pod that stays. The operator calls no pod in the network of a node.
-pub(super) fn address_of(pod: &Value) -> Option<IpAddr> {
+pub(crate) fn address_of(pod: &Value) -> Option<IpAddr> {
     if !pod["metadata"]["deletionTimestamp"].is_null() || pod["spec"]["hostNetwork"] == true {
         return None;
     }

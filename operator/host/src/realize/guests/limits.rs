@@ -139,14 +139,7 @@ fn to_operators(namespace: &str) -> Value {
 
 /// Pods reach one another, any DNS server, and public addresses outside the cluster.
 fn public_only(cluster_networks: &[Network]) -> Value {
-    let dns = ["UDP", "TCP"].map(|protocol| json!({"protocol": protocol, "port": 53}));
-    // A policy names the port of the pod, not of the Service. CoreDNS has these on OpenShift and Gardener.
-    let ports = [5353, 8053]
-        .map(|port| ["UDP", "TCP"].map(|protocol| json!({"protocol": protocol, "port": port})))
-        .concat();
-    let namespaces = json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["kube-system", "openshift-dns"]});
-    let unprivileged_dns =
-        json!({"to": [{"namespaceSelector": {"matchExpressions": [namespaces]}}], "ports": ports});
+    let [dns, unprivileged_dns] = hanse_core::isolation::dns_rules();
     let all_but_own = |all: &str, private: &[&str], is_ipv6: bool| {
         let own = cluster_networks
             .iter()
@@ -165,7 +158,7 @@ fn public_only(cluster_networks: &[Network]) -> Value {
     }
     json!({
         "podSelector": {}, "policyTypes": ["Egress"],
-        "egress": [{"to": [{"podSelector": {}}]}, {"ports": dns}, unprivileged_dns, {"to": public}],
+        "egress": [{"to": [{"podSelector": {}}]}, dns, unprivileged_dns, {"to": public}],
     })
 }
 

@@ -52,6 +52,7 @@ fn a_workload_is_created_with_its_authors_signature() {
         rollout: None,
         restarts: None,
         drill: None,
+        records: None,
         tenure: None,
     };
     assert_eq!(*ledger.state.workloads, OrdMap::unit(workload(WEB), web));
@@ -78,6 +79,7 @@ fn every_member_of_its_owner_changes_a_workload_on_the_generation_it_saw() {
         rollout: None,
         restarts: None,
         drill: None,
+        records: None,
         tenure: None,
     };
     assert_eq!(ledger.state.workloads[&workload(WEB)], web);

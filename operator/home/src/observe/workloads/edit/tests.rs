@@ -69,6 +69,7 @@ fn object(replicas: u32, synced: Option<Synced>) -> Written {
 fn owned(generation: u64, replicas: u32) -> OwnedWorkload {
     OwnedWorkload {
         drill: None,
+        records: None,
         tenure: None,
         name_reports: BTreeMap::new(),
         proof: signed("acme/shop/web", &spec(replicas)),

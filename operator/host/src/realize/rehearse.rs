@@ -1,0 +1,223 @@
+//! Runs the rehearsals that this cluster's owner asks for. A rehearsal lives in this process alone, and only while the plugin asks about it.
+
+mod steps;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use hanse_core::{
+    id::WorkloadKey,
+    inspection::Denial,
+    rehearsal::{Plan, Progress, REHEARSAL_LABEL, Scene},
+    rollout::{MAX_DRILL_SECONDS, Verdict},
+};
+use hanse_operator_member::cluster::{
+    CallError,
+    agenda::{Agenda, Next},
+    bounded, optional,
+};
+use k8s_openapi::api::core::v1::Namespace;
+use kube::{
+    Api, ResourceExt as _,
+    api::{DeleteParams, ListParams},
+};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use self::steps::Run;
+use super::{inputs::Inputs, stores::Stores};
+
+/// The rehearsals at once, each with a second copy of an application.
+const AT_ONCE: usize = 4;
+
+/// A rehearsal ends this long after the last question about it. That outlasts an election.
+const ABANDONED_AFTER: Duration = Duration::from_secs(45);
+
+/// The wait for the deletion of a namespace.
+const REMOVED_WITHIN: Duration = Duration::from_mins(3);
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+struct Entry {
+    id: u64,
+    plan: Plan,
+    progress: Progress,
+    asked: Instant,
+}
+
+pub(super) struct Rehearsals<'a> {
+    stores: &'a Stores<'a>,
+    inputs: &'a Inputs<'a>,
+    /// The last rehearsal of each workload.
+    entries: Mutex<BTreeMap<WorkloadKey, Entry>>,
+    due: Agenda<WorkloadKey>,
+}
+
+impl<'a> Rehearsals<'a> {
+    pub(super) fn new(stores: &'a Stores<'a>, inputs: &'a Inputs<'a>) -> Self {
+        Self {
+            stores,
+            inputs,
+            entries: Mutex::default(),
+            due: Agenda::new(),
+        }
+    }
+}
+
+impl Rehearsals<'_> {
+    /// The state of the rehearsal `id`, which `plan` begins.
+    pub(super) fn ask(
+        &self,
+        key: &WorkloadKey,
+        id: u64,
+        plan: Option<&Plan>,
+    ) -> Result<Progress, Denial> {
+        let mut entries = self.entries.lock();
+        entries.retain(|_, entry| {
+            entry.progress.verdict.is_none() || entry.asked.elapsed() < ABANDONED_AFTER
+        });
+        let running = entries
+            .values()
+            .filter(|entry| entry.progress.verdict.is_none())
+            .count();
+        match (entries.get_mut(key), plan) {
+            (Some(entry), _) if entry.id == id => {
+                entry.asked = Instant::now();
+                Ok(entry.progress.clone())
+            }
+            (Some(entry), _) if entry.progress.verdict.is_none() => Err(Denial::Refused(
+                "another rehearsal of the workload runs there".into(),
+            )),
+            (_, None) => Err(Denial::Refused(
+                "its operator has restarted, which has ended the rehearsal".into(),
+            )),
+            (_, Some(_)) if running >= AT_ONCE => Err(Denial::Refused(format!(
+                "{AT_ONCE} rehearsals run there: wait for their end"
+            ))),
+            (_, Some(plan)) => {
+                let entry = Entry {
+                    id,
+                    plan: plan.clone(),
+                    progress: Progress::default(),
+                    asked: Instant::now(),
+                };
+                entries.insert(key.clone(), entry);
+                self.due.mark(key.clone());
+                Ok(Progress::default())
+            }
+        }
+    }
+
+    /// Removes the rehearsals of earlier processes, and runs the new rehearsals until `stop`.
+    pub(super) async fn run(&self, stop: &CancellationToken) {
+        let left = bounded(
+            self.namespaces()
+                .list_metadata(&ListParams::default().labels(REHEARSAL_LABEL)),
+        )
+        .await;
+        for namespace in left.into_iter().flatten() {
+            _ = optional(
+                self.namespaces()
+                    .delete(&namespace.name_any(), &DeleteParams::default()),
+            )
+            .await;
+        }
+        let rehearse = |key: WorkloadKey| async move {
+            let verdict = Box::pin(self.rehearse(&key)).await;
+            self.note(&key, |progress| progress.verdict = Some(verdict));
+            Next::Done
+        };
+        self.due.work(AT_ONCE, stop, rehearse).await;
+    }
+
+    fn namespaces(&self) -> Api<Namespace> {
+        Api::all(self.stores.client.clone())
+    }
+
+    fn note(&self, key: &WorkloadKey, change: impl FnOnce(&mut Progress)) {
+        if let Some(entry) = self.entries.lock().get_mut(key) {
+            change(&mut entry.progress);
+        }
+    }
+
+    async fn rehearse(&self, key: &WorkloadKey) -> Verdict {
+        let plan = self.entries.lock().get(key).map(|entry| entry.plan.clone());
+        let Some((plan, operator)) = plan.zip(self.stores.cluster.fence.as_ref()) else {
+            return Verdict::Inconclusive(
+                "its operator has no image configured (--fence-image and --fence-ask)".into(),
+            );
+        };
+        let scene = Scene::new(key, operator);
+        if let Err(error) = self.remove(&scene.namespace).await {
+            return Verdict::Inconclusive(format!("cannot remove the last rehearsal: {error}"));
+        }
+        let run = Run {
+            rehearsals: self,
+            key,
+            scene: &scene,
+            began: Instant::now(),
+        };
+        let within = Duration::from_secs(plan.timeout_seconds.min(MAX_DRILL_SECONDS).into());
+        let verdict = tokio::select! {
+            verdict = run.all(plan.check.as_deref(), within) => verdict,
+            cause = self.interruption(key) => Verdict::Inconclusive(cause.to_owned()),
+        };
+        self.note(key, |progress| {
+            progress.step = format!("the removal of namespace {}", scene.namespace);
+        });
+        if let Err(error) = self.remove(&scene.namespace).await {
+            warn!(namespace = scene.namespace, %error, "cannot remove a rehearsal; the next rehearsal tries again");
+        }
+        verdict
+    }
+
+    /// A real failover needs the room, and the movers.
+    async fn interruption(&self, key: &WorkloadKey) -> &'static str {
+        let role = || {
+            self.stores
+                .ledger
+                .slice()?
+                .placements
+                .get(key)
+                .map(|placement| (placement.prepared, placement.role))
+        };
+        let first = role();
+        loop {
+            sleep(LOOK_EVERY).await;
+            if role() != first {
+                return "the workload has moved";
+            }
+            if self
+                .entries
+                .lock()
+                .get(key)
+                .is_none_or(|entry| entry.asked.elapsed() > ABANDONED_AFTER)
+            {
+                return "its command has ended";
+            }
+        }
+    }
+
+    /// Deletes the namespace of a rehearsal, and waits until it is gone.
+    async fn remove(&self, name: &str) -> Result<(), CallError> {
+        let api = self.namespaces();
+        let removal = async {
+            while let Some(found) = optional(api.get_metadata(name)).await? {
+                if !found.labels().contains_key(REHEARSAL_LABEL) {
+                    return Err(CallError::Refused {
+                        code: 409,
+                        message: format!("namespace '{name}' belongs to no rehearsal"),
+                    });
+                }
+                if found.metadata.deletion_timestamp.is_none() {
+                    optional(api.delete(name, &DeleteParams::default())).await?;
+                }
+                sleep(LOOK_EVERY).await;
+            }
+            Ok(())
+        };
+        let stays = |_| CallError::Unavailable(format!("namespace '{name}' is still terminating"));
+        timeout(REMOVED_WITHIN, removal).await.map_err(stays)?
+    }
+}

@@ -1,0 +1,388 @@
+//! The steps of one rehearsal: isolate, restore, start, check.
+
+use std::{net::IpAddr, time::Duration};
+
+use hanse_core::{
+    data::{DATA_LABEL, Role, is_mover},
+    health::{self, Health},
+    id::WorkloadKey,
+    inspection::PodRow,
+    rehearsal::{CHECK_JOB, PROBE_JOB, Scene},
+    rollout::Verdict,
+    workload::GroupKind,
+};
+use hanse_operator_member::cluster::{CallError, applying};
+use kube::api::ListParams;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{LOOK_EVERY, Rehearsals};
+use crate::realize::{
+    build::verify::verify,
+    data::{address_of, pod_client, running},
+    objects::{Actor, Write, id::ObjectId},
+};
+
+/// The status port of a mover.
+const MOVER_PORT: u16 = 7447;
+
+/// The movers of one member restore their parts of a copy at slightly different times.
+const PINNED_WITHIN: Duration = Duration::from_mins(1);
+
+const NOT_ENFORCED: &str = "the cluster has not proven that it enforces NetworkPolicies, so the copy could reach production: install an \
+    enforcer, such as Calico, Cilium or kube-router";
+
+/// The end of a rehearsal before its last step: `Failed` judges the copy, and `Inconclusive` is a refusal.
+type Stop = Verdict;
+
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "it is an argument of `map_err`"
+)]
+fn refused(cause: impl ToString) -> Stop {
+    Verdict::Inconclusive(cause.to_string())
+}
+
+/// The objects of the workload for a rehearsal.
+struct Cast {
+    objects: Vec<Value>,
+    /// The Deployments of the follower's movers.
+    movers: Vec<Value>,
+    /// The Secret with their password.
+    secret: Option<Value>,
+}
+
+pub(super) struct Run<'a> {
+    pub(super) rehearsals: &'a Rehearsals<'a>,
+    pub(super) key: &'a WorkloadKey,
+    pub(super) scene: &'a Scene<'a>,
+    pub(super) began: Instant,
+}
+
+impl Run<'_> {
+    pub(super) async fn all(&self, check: Option<&str>, within: Duration) -> Verdict {
+        let prepared = timeout(within, Box::pin(self.prepare(check))).await;
+        let (cast, check) = match prepared {
+            Ok(Ok(prepared)) => prepared,
+            Ok(Err(stop)) => return stop,
+            Err(_) => return refused(self.overdue()),
+        };
+        let left = within.saturating_sub(self.began.elapsed());
+        match timeout(left, Box::pin(self.start(cast, check))).await {
+            Ok(Ok(())) => Verdict::Passed,
+            Ok(Err(stop)) => stop,
+            Err(_) => Verdict::Failed(self.overdue()),
+        }
+    }
+
+    fn overdue(&self) -> String {
+        let mut step = String::new();
+        self.rehearsals
+            .note(self.key, |progress| step.clone_from(&progress.step));
+        format!("the timeout has ended the wait for {step}")
+    }
+
+    fn wait_for(&self, step: String) {
+        self.rehearsals
+            .note(self.key, |progress| progress.step = step);
+    }
+
+    /// Makes the namespace, and proves its isolation. No Secret and no data is there before that.
+    async fn prepare(&self, check: Option<&str>) -> Result<(Cast, Option<Value>), Stop> {
+        let cast = self.cast().await?;
+        let check = check
+            .map(|job| self.scene.check_job(job))
+            .transpose()
+            .map_err(refused)?;
+        let production = self
+            .read("", ("", "Namespace"), self.key.namespace.as_str())
+            .await
+            .map_err(refused)?;
+        self.apply(&self.scene.namespace_object(&production))
+            .await?;
+        for object in self
+            .scene
+            .policies()
+            .iter()
+            .chain([&self.scene.probe_job()])
+        {
+            self.apply(object).await?;
+        }
+        if !self
+            .await_job(PROBE_JOB, "the proof of the isolation")
+            .await
+        {
+            return Err(refused(NOT_ENFORCED));
+        }
+        Ok((cast, check))
+    }
+
+    async fn cast(&self) -> Result<Cast, Stop> {
+        let (stores, inputs) = (self.rehearsals.stores, self.rehearsals.inputs);
+        let slice = stores
+            .ledger
+            .slice()
+            .ok_or_else(|| refused("its operator is starting"))?;
+        let placement = slice.placements.get(self.key).filter(|it| {
+            it.role
+                .is_none_or(|role| matches!(role, Role::Follower { .. }))
+        });
+        let placement = placement.ok_or_else(|| refused("it is no follower of the workload"))?;
+        let dereferenced = inputs.dereference(&slice, self.key, placement).await;
+        let dereferenced =
+            dereferenced.ok_or_else(|| refused("no leader with a quorum answers it"))?;
+        let (attributes, here) = (
+            dereferenced.attributes.clone(),
+            (dereferenced.member, dereferenced.owner),
+        );
+        let verified = verify(dereferenced).map_err(refused)?;
+        let written = verified.written();
+        if written.has_database() {
+            return Err(refused(
+                "a CloudNativePG database cannot be rehearsed: run the drill without --rehearse",
+            ));
+        }
+        let overridden = written
+            .in_member(|label| attributes.label(here, label))
+            .map_err(refused)?;
+        let added = verified
+            .added()
+            .iter()
+            .map(|manifest| Value::from(manifest.object()));
+        let (movers, others): (Vec<_>, Vec<_>) = added.partition(is_mover);
+        Ok(Cast {
+            objects: self
+                .scene
+                .objects(overridden.as_ref().unwrap_or(written))
+                .map_err(refused)?,
+            movers,
+            secret: others.into_iter().find(|object| object["kind"] == "Secret"),
+        })
+    }
+
+    async fn start(&self, cast: Cast, check: Option<Value>) -> Result<(), Stop> {
+        let (running, passive): (Vec<_>, Vec<_>) = cast
+            .objects
+            .iter()
+            .partition(|object| GroupKind::of(object).has_pods());
+        let copied: Vec<_> = cast.movers.iter().flat_map(Scene::claims_of).collect();
+        for object in passive {
+            if object["kind"] != "PersistentVolumeClaim"
+                || !copied
+                    .iter()
+                    .any(|name| object["metadata"]["name"] == *name)
+            {
+                self.apply(object).await?;
+            }
+        }
+        if let Some(secret) = &cast.secret {
+            self.restore(&cast.movers, secret).await?;
+        }
+        for object in &running {
+            self.apply(object).await?;
+        }
+        for object in running {
+            self.await_ready(object).await;
+        }
+        let seconds = self.began.elapsed().as_secs().try_into().ok();
+        self.rehearsals
+            .note(self.key, |progress| progress.ready_seconds = seconds);
+        if let Some(check) = check {
+            self.apply(&check).await?;
+            if !self.await_job(CHECK_JOB, "the check").await {
+                return Err(Verdict::Failed("the check Job has failed".to_owned()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fills new claims with the follower's newest copy.
+    async fn restore(&self, movers: &[Value], secret: &Value) -> Result<(), Stop> {
+        self.apply(secret).await?;
+        for name in movers.iter().flat_map(Scene::claims_of) {
+            let claim = self
+                .read(
+                    self.key.namespace.as_str(),
+                    ("", "PersistentVolumeClaim"),
+                    name,
+                )
+                .await;
+            self.apply(&Scene::empty_claim(&claim.map_err(refused)?))
+                .await?;
+        }
+        let (addresses, as_of_ms) = self.pin_one_copy(movers).await?;
+        self.rehearsals.note(self.key, |progress| {
+            progress.copy_time = (as_of_ms / 1_000).try_into().ok();
+        });
+        let jobs: Vec<_> = movers
+            .iter()
+            .zip(addresses)
+            .map(|(mover, address)| Scene::restore_job(mover, address, as_of_ms))
+            .collect();
+        for job in &jobs {
+            self.apply(job).await?;
+        }
+        for job in &jobs {
+            if !self.await_job(name_of(job), "the restore").await {
+                return Err(Verdict::Failed("the copy cannot be restored".to_owned()));
+            }
+        }
+        Ok(())
+    }
+
+    /// The address of each mover, and the time of the copy that all movers have pinned.
+    async fn pin_one_copy(&self, movers: &[Value]) -> Result<(Vec<IpAddr>, u64), Stop> {
+        self.wait_for("a whole copy".to_owned());
+        let began = Instant::now();
+        loop {
+            let cause = match self.pin_each(movers).await {
+                Ok(pins) if pins.iter().all(|(_, as_of_ms)| *as_of_ms == pins[0].1) => {
+                    let (addresses, times): (Vec<_>, Vec<_>) = pins.into_iter().unzip();
+                    return Ok((addresses, times.first().copied().unwrap_or_default()));
+                }
+                Ok(_) => "the volumes have copies of different times".to_owned(),
+                Err(cause) => cause,
+            };
+            if began.elapsed() > PINNED_WITHIN {
+                return Err(Verdict::Failed(cause));
+            }
+            sleep(LOOK_EVERY / 2).await;
+        }
+    }
+
+    async fn pin_each(&self, movers: &[Value]) -> Result<Vec<(IpAddr, u64)>, String> {
+        let http = pod_client().ok_or("the operator cannot call pods")?;
+        let (objects, which) = (
+            self.rehearsals.stores.objects,
+            running(&format!("{DATA_LABEL}={}", self.key.id())),
+        );
+        let pods = objects
+            .pods(self.key.namespace.as_str(), &which)
+            .await
+            .map_err(|error| error.to_string())?;
+        let mut pins = Vec::new();
+        for mover in movers {
+            let selector = mover["spec"]["selector"]["matchLabels"].as_object();
+            let is_selected = |pod: &&Value| {
+                selector
+                    .into_iter()
+                    .flatten()
+                    .all(|(label, value)| pod["metadata"]["labels"][label] == *value)
+            };
+            let address = pods.iter().filter(is_selected).find_map(address_of);
+            let address =
+                address.ok_or_else(|| format!("the mover {} does not run", name_of(mover)))?;
+            let url = format!(
+                "http://{}/loan",
+                std::net::SocketAddr::new(address, MOVER_PORT)
+            );
+            let mut response = http
+                .post(url)
+                .send()
+                .await
+                .map_err(|_| format!("the mover {} does not answer", name_of(mover)))?;
+            let answer = response.chunk().await.ok().flatten().unwrap_or_default();
+            let answer = String::from_utf8_lossy(&answer);
+            pins.push((
+                address,
+                answer.parse().map_err(|_| health::bounded(answer.trim()))?,
+            ));
+        }
+        Ok(pins)
+    }
+
+    async fn await_ready(&self, object: &Value) {
+        let id = ObjectId::of_object(&self.scene.namespace, object);
+        while !matches!(self.read(&id.namespace, (&id.group, &id.kind), &id.name).await, Ok(live) if health::assess(&live) == Health::Ready)
+        {
+            self.note_pods(&id.to_string(), &id.name).await;
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Whether the Job has succeeded.
+    async fn await_job(&self, name: &str, step: &str) -> bool {
+        loop {
+            let job = self
+                .read(&self.scene.namespace, ("batch", "Job"), name)
+                .await
+                .unwrap_or_default();
+            let mut conditions = job["status"]["conditions"].as_array().into_iter().flatten();
+            let end = conditions.find(|it| {
+                it["status"] == "True" && (it["type"] == "Complete" || it["type"] == "Failed")
+            });
+            self.note_pods(step, name).await;
+            match end {
+                Some(end) => return end["type"] == "Complete",
+                None => sleep(LOOK_EVERY).await,
+            }
+        }
+    }
+
+    /// Shows the state of an unready pod of the object `name`, and keeps the last lines of its failed container.
+    async fn note_pods(&self, step: &str, name: &str) {
+        let pods = self
+            .rehearsals
+            .stores
+            .objects
+            .pods(&self.scene.namespace, &ListParams::default())
+            .await
+            .unwrap_or_default();
+        let own = pods
+            .iter()
+            .filter(|pod| name_of(pod).starts_with(name))
+            .map(|pod| (pod, PodRow::of(pod)));
+        let Some((pod, row)) = own.min_by_key(|(_, row)| row.ready == row.containers) else {
+            return self.wait_for(step.to_owned());
+        };
+        self.wait_for(format!("{step}: pod {} is {}", row.name, row.status));
+        let containers = pod["status"]["containerStatuses"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        let mut ends =
+            containers.flat_map(|it| [&it["state"]["terminated"], &it["lastState"]["terminated"]]);
+        let output = ends
+            .find_map(|end| end["message"].as_str())
+            .unwrap_or_default();
+        self.rehearsals
+            .note(self.key, |progress| output.clone_into(&mut progress.output));
+    }
+
+    async fn read(
+        &self,
+        namespace: &str,
+        kind: (&str, &str),
+        name: &str,
+    ) -> Result<Value, CallError> {
+        let id = ObjectId::named(namespace, kind, name);
+        let found = self.rehearsals.stores.objects.get(&id, "v1").await?;
+        let mut object = json!(found.ok_or_else(|| CallError::NotFound {
+            message: format!("there is no {id}")
+        })?);
+        object["kind"] = json!(id.kind);
+        Ok(object)
+    }
+
+    async fn apply(&self, object: &Value) -> Result<(), Stop> {
+        let namespace = if object["kind"] == "Namespace" {
+            ""
+        } else {
+            &self.scene.namespace
+        };
+        let (id, how) = (ObjectId::of_object(namespace, object), applying());
+        let written = self
+            .rehearsals
+            .stores
+            .objects
+            .write(&id, "v1", object, Write::Apply(&how), Actor::Operator)
+            .await;
+        written
+            .map(drop)
+            .map_err(|error| refused(format!("cannot create {id}: {error}")))
+    }
+}
+
+fn name_of(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
