@@ -1152,6 +1152,12 @@ spec:
                     x-kubernetes-validations:
                     - message: a key must have 1 to 317 characters
                       rule: self.all(key, size(key) > 0 && size(key) <= 317)
+                  takeovers:
+                    description: How often `member` has changed. `kubectl hanse federate --take-over` raises it, so that no older file moves the source back.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
                 required:
                 - member
                 type: object
@@ -1585,6 +1591,41 @@ spec:
                     format: date-time
                     type: string
                 required:
+                - member
+                - result
+                type: object
+              lastRehearsal:
+                description: The last run of `kubectl hanse drill --rehearse`, with its result.
+                properties:
+                  durationSeconds:
+                    description: The duration of the rehearsal.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  member:
+                    description: The member that has started the copy.
+                    maxLength: 63
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                  message:
+                    description: The step that failed, and the cause. At most 1024 characters.
+                    maxLength: 1024
+                    type: string
+                  result:
+                    description: '`Passed` or `Failed`. After a failure, `Protected` is false until a rehearsal passes.'
+                    enum:
+                    - Unfinished
+                    - Passed
+                    - Failed
+                    type: string
+                  time:
+                    description: The time at which the rehearsal ended.
+                    format: date-time
+                    type: string
+                required:
+                - durationSeconds
                 - member
                 - result
                 type: object

@@ -68,6 +68,10 @@ pub const LEFT_BEHIND: &str = "LeftBehind";
 /// The reason of [`PROTECTED`] while the pods of a source lack their fences, or another member lacks a prerequisite of the application.
 pub const UNPREPARED: &str = "Unprepared";
 
+/// The reason of [`PROTECTED`] until a new source has handed the application to its tool.
+pub const TAKING_OVER: &str = "TakingOver";
+/// The reason of [`PROTECTED`] while the application runs an older version than an upgrade in its source has begun to deploy.
+pub const UPGRADE_INTERRUPTED: &str = "UpgradeInterrupted";
 /// The reason of [`PROTECTED`] from a failed rehearsal until a rehearsal passes.
 pub const REHEARSAL_FAILED: &str = "RehearsalFailed";
 

@@ -100,4 +100,71 @@ spec:
     parameterNotFoundAction: Allow
     selector:
       matchExpressions: [{key: hanse.dev/hold, operator: Exists}]
+---
+# Whoever writes a hold can start the application on old data, or deny all pods of its namespace.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "hanse.clusterName" . | replace ":" "-" }}-hold-writers
+  labels:
+    {{- include "hanse.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [configmaps]}
+    objectSelector:
+      matchExpressions: [{key: hanse.dev/hold, operator: Exists}]
+  validations:
+    # The operator, a cluster's administrator, the garbage collector and the controller of namespaces have this right.
+    - expression: "authorizer.group('hanse.dev').resource('members').check('delete').allowed()"
+      reason: Forbidden
+      message: Only Hanse's operator and the cluster's administrators may change a hold
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "hanse.clusterName" . | replace ":" "-" }}-hold-writers
+  labels:
+    {{- include "hanse.labels" . | nindent 4 }}
+spec:
+  policyName: {{ include "hanse.clusterName" . | replace ":" "-" }}-hold-writers
+  validationActions: [Deny]
+---
+# Helm writes its record before its first hook. The operator writes a ConfigMap for each federated release in this cluster.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "hanse.clusterName" . | replace ":" "-" }}-helm
+  labels:
+    {{- include "hanse.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  paramKind: {apiVersion: v1, kind: ConfigMap}
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [secrets]}
+    objectSelector:
+      matchLabels: {owner: helm}
+  validations:
+    - expression: >-
+        params.data.denial == '' || object.metadata.labels[?'name'].orValue('') != params.data.release ||
+        int(object.metadata.labels[?'version'].orValue('1')) < int(params.data.fromRevision)
+      reason: Forbidden
+      message: Hanse stops Helm in this cluster
+      messageExpression: "'Hanse stops Helm here: ' + params.data.denial"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "hanse.clusterName" . | replace ":" "-" }}-helm
+  labels:
+    {{- include "hanse.labels" . | nindent 4 }}
+spec:
+  policyName: {{ include "hanse.clusterName" . | replace ":" "-" }}-helm
+  validationActions: [Deny]
+  paramRef:
+    parameterNotFoundAction: Allow
+    selector:
+      matchExpressions: [{key: hanse.dev/helm-guard, operator: Exists}]
 {{- end }}

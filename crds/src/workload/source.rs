@@ -23,4 +23,8 @@ pub struct Source {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::labels")]
     pub selector: BTreeMap<String, String>,
+    /// How often `member` has changed. `kubectl hanse federate --take-over` raises it, so that no older file moves the source back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 2_147_483_647))]
+    pub takeovers: Option<i32>,
 }

@@ -2,6 +2,7 @@
 
 mod advice;
 mod find;
+mod take_over;
 
 use clap::Args;
 use hanse_core::workload::{GroupKind, Source, WorkloadSpec};
@@ -54,6 +55,10 @@ pub(crate) struct Federate {
     /// The other owners whose clusters may host the application, and read its Secrets and its data. By default only your own clusters may.
     #[arg(long, value_name = "OWNER", value_delimiter = ',', value_parser = dns_label)]
     owners: Vec<String>,
+    /// Make this cluster the source of the existing workload NAME, which it hosts or follows, so that Helm works here. Pods with data
+    /// restart once. The former source becomes a follower.
+    #[arg(long, conflicts_with_all = ["helm_release", "selector", "host", "failover_after", "restart", "owners"])]
+    take_over: bool,
 }
 
 fn label(text: &str) -> Result<(String, String), &'static str> {
@@ -78,6 +83,15 @@ pub(crate) async fn run(
         .await?
         .status
         .unwrap_or_default();
+    if federate.take_over {
+        return Box::pin(take_over::run(
+            client,
+            (namespace, &federate.name),
+            &status,
+            streams,
+        ))
+        .await;
+    }
     let selector: serde_json::Map<_, _> = federate
         .selector
         .iter()

@@ -46,14 +46,14 @@ pub async fn run() -> Result<Outcomes> {
 
     drill.fleet.power_on(SOURCE).await?;
     drill.await_the_shop(HOME, Some(SOURCE)).await?;
+    drill
+        .shell(HOME, "kubectl hanse promote shop/shop bergen --yes")
+        .await?;
+    drill.await_the_shop(SOURCE, Some(HOME)).await?;
     drill.deploy_the_shop("--set reader=third").await?;
     let role = format!("{DATABASE} -o jsonpath={{.spec.managed.roles[*].name}}");
     drill
         .await_output(HOME, &role, "hanse_replica third")
-        .await?;
-    drill.await_the_shop(HOME, Some(SOURCE)).await?;
-    drill
-        .shell(HOME, "kubectl hanse promote shop/shop bergen --yes")
         .await?;
     drill.await_the_shop(SOURCE, Some(HOME)).await?;
     drill.judge_the_shop("return", false).await?;

@@ -42,9 +42,11 @@ const TITLE: &str =
 const RUN_A_HOOK: &str = r#"kubectl -n shop run hook --image=registry.example/pod:1 \
     --overrides='{"spec": {"volumes": [{"name": "pages", "persistentVolumeClaim": {"claimName": "wiki"}}]}}'"#;
 
-/// Ten syncs as Flux makes them. Without force, a field that Hanse had changed would be a conflict.
+/// Ten syncs as Flux makes them, and a sync of a new title. Without force, a field that Hanse had changed would be a conflict.
 const SYNC_TEN_TIMES: &str = "helm get manifest wiki -n shop > release.yaml
-    for sync in $(seq 10); do kubectl -n shop apply --server-side --field-manager=kustomize-controller -f release.yaml; done";
+    sync='kubectl -n shop apply --server-side --field-manager=kustomize-controller'
+    for round in $(seq 10); do $sync -f release.yaml; done
+    sed s/second/third/ release.yaml | $sync --force-conflicts -f -";
 
 /// Each change makes the controller try a pod, and each denial doubles its backoff: up to 16 minutes, as after a hold of hours.
 const RAISE_THE_BACKOFF: &str = "for attempt in $(seq 25); do kubectl -n shop annotate replicasets -l app=wiki --overwrite attempt=$attempt; done";
@@ -180,7 +182,7 @@ impl Drill {
     async fn upgrade(&self, title: &str) -> Result<()> {
         let chart = workspace::root().join("e2e/tests/federate/wiki");
         let upgrade = format!(
-            "helm upgrade --install wiki '{}' -n shop --set title={title}",
+            "helm upgrade --install wiki '{}' -n shop --set title={title} --force-conflicts",
             chart.display()
         );
         self.shell(SOURCE, &upgrade).await.map(drop)
@@ -377,12 +379,18 @@ impl Drill {
         self.shell(SOURCE, faster).await.map(drop)
     }
 
-    /// While lubeck is the primary, no upgrade, sync or hook starts a pod in the source, and the upgrade reaches lubeck.
+    /// While lubeck is the primary, Helm is stopped in the source, no sync or hook starts a pod there, and a sync reaches lubeck.
     async fn stay_held(&self) -> Result<()> {
         self.await_copies(HOME, &[SOURCE], "Current").await?;
-        self.upgrade("third").await?;
-        self.await_output(HOME, TITLE, "third").await?;
+        let upgrade = self.upgrade("third").await;
+        ensure!(
+            upgrade
+                .as_ref()
+                .is_err_and(|error| format!("{error:#}").contains("--take-over")),
+            "{upgrade:?}"
+        );
         self.shell(SOURCE, SYNC_TEN_TIMES).await?;
+        self.await_output(HOME, TITLE, "third").await?;
         self.shell(SOURCE, RAISE_THE_BACKOFF).await?;
         let hook = self.shell(SOURCE, RUN_A_HOOK).await;
         ensure!(

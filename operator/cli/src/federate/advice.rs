@@ -58,6 +58,24 @@ struct Cluster {
 }
 
 impl Setting {
+    /// The reason why this cluster cannot be a source.
+    pub(super) fn lack_of_a_source(&self, has_data: bool) -> Option<String> {
+        let label = format!(
+            "run `kubectl label namespace {} {SOURCE_LABEL}=allowed`",
+            self.namespace
+        );
+        let label = (self.is_labelled == Some(false)).then_some(label);
+        let policy = (has_data && self.has_policy == Some(false))
+            .then(|| "set the chart value `rbac.sources: true` here".to_owned());
+        let steps: Vec<_> = label.into_iter().chain(policy).collect();
+        (!steps.is_empty()).then(|| {
+            format!(
+                "this cluster cannot be a source yet: {}",
+                steps.join(", and ")
+            )
+        })
+    }
+
     pub(super) async fn read(
         client: &Client,
         namespace: &str,

@@ -489,7 +489,11 @@ impl Command {
                 ..
             } => (Lane::Member, Level::DRILL_RESULTS),
             Self::Steer {
-                request: Steering::JudgeRehearsal { .. },
+                request:
+                    Steering::JudgeRehearsal { .. }
+                    | Steering::BeginUpgrade { .. }
+                    | Steering::EndUpgrade { .. }
+                    | Steering::ConfirmTakeover { .. },
                 ..
             } => (Lane::Member, Level::SESSIONS),
             Self::ConfirmTerms { .. }

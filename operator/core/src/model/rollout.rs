@@ -175,6 +175,12 @@ pub enum Steering {
         seconds: u32,
         verdict: Verdict,
     },
+    /// Records that Helm has begun this upgrade in the source, so that its hooks may migrate the data.
+    BeginUpgrade { member: MemberName, revision: u32 },
+    /// Records that the workload has the version that the source runs after the upgrade to `revision`.
+    EndUpgrade { revision: u32 },
+    /// Records that the source has handed the objects to its tool, after this number of takeovers.
+    ConfirmTakeover { takeovers: u32 },
     /// Suspends the automatic failover of a `Single`, so that its host needs no lease.
     Pin,
     /// Ends a pin, once the host has confirmed that.
@@ -226,6 +232,24 @@ pub struct Records {
     /// Its last rehearsal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rehearsal: Option<Rehearsal>,
+    /// The upgrade in its source whose version the workload does not have yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<Upgrade>,
+    /// The last `source.takeovers` that its source has confirmed.
+    #[serde(skip_serializing_if = "is_default")]
+    pub takeovers: u32,
+}
+
+/// An upgrade of a Helm release.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Upgrade {
+    /// The member in which Helm has begun it.
+    pub member: MemberName,
+    /// Helm's revision.
+    pub revision: u32,
+    /// The start of the first upgrade since the last capture, in seconds since 1970 by the leader's clock.
+    pub since: i64,
 }
 
 /// The last restarts that the owner asked for.

@@ -2,6 +2,7 @@
 //! pods and [`Admission`] gives them fences, both without a change of these objects. [`Prerequisite`]s stay outside the manifests.
 
 mod admission;
+pub mod helm;
 mod hold;
 mod left_behind;
 mod portable;

@@ -472,6 +472,12 @@ impl WorkloadSpec {
             (self.data.is_some(), Level::DATA),
             (self.source.is_some(), Level::SOURCES),
             (
+                self.source
+                    .as_ref()
+                    .is_some_and(|source| source.takeovers > 0),
+                Level::SESSIONS,
+            ),
+            (
                 self.data.as_deref().is_some_and(DataRules::needs_safe_data),
                 Level::SAFE_DATA,
             ),

@@ -57,6 +57,10 @@ pub enum Query {
         /// Begins the rehearsal, unless it runs.
         plan: Option<Plan>,
     },
+    /// The list of Helm's records in the workload's source. Only an operator of the same owner asks for records.
+    Records,
+    /// The record of this name.
+    Record(String),
 }
 
 impl Query {
@@ -64,6 +68,12 @@ impl Query {
     #[must_use]
     pub fn is_inspection(&self) -> bool {
         matches!(self, Self::Pods | Self::Events | Self::Logs(_))
+    }
+
+    /// Whether a `Session` may carry it.
+    #[must_use]
+    pub fn is_session(&self) -> bool {
+        matches!(self, Self::Connect { .. } | Self::Rehearse { .. })
     }
 }
 
@@ -81,6 +91,10 @@ pub enum Response {
     Connected(PodCredentials),
     /// The state of the rehearsal.
     Rehearsing(Progress),
+    /// The version of each record, by its name.
+    Records(std::collections::BTreeMap<String, String>),
+    /// The Secret, as JSON.
+    Record(String),
 }
 
 /// A query for one host.

@@ -472,7 +472,7 @@ impl Observer<'_> {
             self.accepted.set(round.key, generation);
             return Ok(step);
         }
-        round.execute(decision).await
+        Box::pin(round.execute(decision)).await
     }
 }
 

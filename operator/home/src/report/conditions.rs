@@ -29,7 +29,7 @@ const NAMED_REMARKS: usize = 3;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Finding {
     pub(super) kind: &'static str,
-    holds: ConditionStatus,
+    pub(super) holds: ConditionStatus,
     reason: String,
     message: String,
 }

@@ -1,12 +1,44 @@
 //! The condition `Protected` of an application of which the other members lack a part. Pure.
 
-use hanse_core::{slice::OwnedWorkload, source::Uncaptured};
+use hanse_core::{id::WorkloadKey, slice::OwnedWorkload, source::Uncaptured};
 use hanse_crds::condition::{
-    LEFT_BEHIND, PROTECTED, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, UNPREPARED,
+    LEFT_BEHIND, PROTECTED, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TAKING_OVER, UNPREPARED,
+    UPGRADE_INTERRUPTED,
 };
+use k8s_openapi::jiff::Timestamp;
 
 use super::conditions::Finding;
 use crate::observe::Problem;
+
+/// The findings that a team has to see first after a failover, also while the workload has no follower.
+pub(super) fn transition(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Finding> {
+    let source = &owned.spec.source.as_ref()?.member;
+    if owned.is_being_taken_over() {
+        let report = owned
+            .hosts
+            .get(source)
+            .and_then(|host| host.report.as_ref());
+        let cause = report
+            .and_then(|report| report.unprepared.as_deref())
+            .map(|cause| format!(": {cause}"));
+        let message = format!("{source} becomes the source{}", cause.unwrap_or_default());
+        return Some(Finding::new(PROTECTED, false, TAKING_OVER, message));
+    }
+    let (upgrade, primary) = (owned.upgrade()?, &owned.lineage.as_ref()?.source);
+    let (member, revision, since) = (
+        &upgrade.member,
+        upgrade.revision,
+        Timestamp::from_second(upgrade.since).ok()?,
+    );
+    let message = format!(
+        "Helm began revision {revision} in {member} at {since}, and {primary} runs the version before it on data that a hook may have \
+         migrated: upgrade again, after `kubectl hanse federate {name} -n {namespace} --take-over` in {primary}, or choose an earlier \
+         copy with `kubectl hanse copies {namespace}/{name}`",
+        name = key.name,
+        namespace = key.namespace,
+    );
+    (primary != member).then(|| Finding::new(PROTECTED, false, UPGRADE_INTERRUPTED, message))
+}
 
 /// `problem` is the reason why the ledger lacks the last capture.
 pub(super) fn protection(owned: &OwnedWorkload, problem: Option<&Problem>) -> Option<Finding> {

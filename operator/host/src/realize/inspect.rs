@@ -25,7 +25,12 @@ use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use self::session::Session;
-use super::{objects::scope::Scope, rehearse::Rehearsals, stores::Stores};
+use super::{
+    objects::{id::ObjectId, scope::Scope},
+    rehearse::Rehearsals,
+    source::Sources,
+    stores::Stores,
+};
 
 /// The time for all calls of one request.
 const WITHIN: Duration = Duration::from_secs(10);
@@ -170,9 +175,9 @@ impl Inspector<'_> {
             Query::Pods | Query::Events => Visibility::Pods,
             Query::Logs(_) => Visibility::Logs,
             Query::Connect { .. } => Visibility::Exec,
-            Query::Rehearse { .. } => {
+            Query::Rehearse { .. } | Query::Records | Query::Record(_) => {
                 return Err(Denial::Refused(
-                    "only a cluster of the workload's owner runs a rehearsal".into(),
+                    "only a cluster of the workload's owner does this".into(),
                 ));
             }
         };
@@ -219,6 +224,20 @@ impl Inspector<'_> {
                 .rehearsals
                 .ask(&request.workload, *id, plan.as_ref())
                 .map(Response::Rehearsing),
+            Query::Records => {
+                Sources {
+                    stores: self.stores,
+                }
+                .lend_records(&request.workload, None)
+                .await
+            }
+            Query::Record(name) => {
+                Sources {
+                    stores: self.stores,
+                }
+                .lend_records(&request.workload, Some(name))
+                .await
+            }
             Query::Connect { pod, meeting } => {
                 let meeting = meeting
                     .clone()

@@ -33,7 +33,7 @@ use super::{
     prerequisites::Prerequisites,
     remove::{Remover, stop::Stopper},
     restarts::{Restarts, ordered_objects},
-    source::Sources,
+    source::{Part, Sources},
     state::{chore::Chore, copy::Target, exposure::RESOLVE_EVERY},
     status::{Reporter, findings::Findings},
     stores::Stores,
@@ -208,7 +208,7 @@ impl Rounds<'_> {
         let mut findings = Box::pin(self.host.apply(built)).await;
         let movers_due = Box::pin(self.copies.tell_movers(key, orders)).await;
         findings.unprepared.clone_from(&checked.missing);
-        let is_source = source.is_some();
+        let is_source = matches!(source, Part::Source(_));
         let source_due = Box::pin(self.sources.finish(key, source, &mut findings)).await;
 
         self.copies.learn(key, copy_targets, chore);

@@ -185,6 +185,7 @@ async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
         stop.run_until_cancelled(rehearsals.run(stop).boxed()),
         stop.run_until_cancelled(stores.autoscalers.follow(&cluster.client, live, stop)),
         stop.run_until_cancelled(ask_about_strays(stores.ledger, stores.inventories)),
+        stop.run_until_cancelled(rounds.sources.copy_records().boxed()),
         rounds.gates.check_gates(stop).boxed(),
         stop.run_until_cancelled(rounds.copies.poll_copies().boxed()),
         rounds.copies.do_chores(stop).boxed(),

@@ -2,11 +2,13 @@
 //!
 //! Hanse only labels these objects, so that the watches and the gateway see them. It applies the objects of the data driver, and holds
 //! the pods of a `Single` while another member may run the workload. [`fences`] gives these pods their fences, through [`admission`].
-//! [`database`] gives a `Cluster` its role in the same way.
+//! [`database`] gives a `Cluster` its role in the same way. [`takeover`] moves the source, with the [`records`] of Helm.
 
 pub(super) mod admission;
 mod database;
 mod fences;
+mod records;
+mod takeover;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -22,7 +24,7 @@ use hanse_operator_member::cluster::{CallError, Cluster, agenda::Next, allows_so
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use self::fences::Fencing;
+use self::{fences::Fencing, takeover::Handover};
 use super::{
     build::Built,
     ledger::LOOK_AGAIN,
@@ -57,67 +59,106 @@ pub(super) struct Sources<'a> {
     pub(super) stores: &'a Stores<'a>,
 }
 
-/// The state of a source before the round's objects are applied.
+/// This member's part for a workload with a source, before the round's objects are applied.
+pub(super) enum Part {
+    /// It is an ordinary host. The cause keeps it from becoming the source.
+    Host(Option<String>),
+    Source(Box<Prepared>),
+    /// It was the source, and still has that source's hold.
+    Former(Box<Observed>, Pending),
+}
+
+/// The cause of a wait, or the error.
+type Pending = Result<Option<String>, CallError>;
+
+/// The state of a source.
 pub(super) struct Prepared {
     observed: Observed,
     fencing: Option<Fencing>,
     /// Whether its database has yet to take writes.
     awaits_promotion: bool,
-    /// The cause of a wait, or the error.
-    pending: Result<Option<String>, CallError>,
+    handover: Option<Handover>,
+    pending: Pending,
+}
+
+fn missing_label(namespace: &str) -> String {
+    format!("the label `{SOURCE_LABEL}=allowed` on namespace '{namespace}'")
+}
+
+/// The record of the source's objects for its inventory.
+fn observed_of(built: &Built<'_>) -> Observed {
+    let verified = &built.verified;
+    let (spec, namespace) = (verified.spec(), verified.consent().namespace.clone());
+    let active = spec
+        .manifests
+        .iter()
+        .filter(|manifest| !PASSIVE_KINDS.contains(&manifest.kind.as_str()));
+    Observed {
+        admission: verified
+            .fence()
+            .map(|fence| Admission::new(verified.key(), spec, fence.image, fence.key)),
+        database: database::setup(built),
+        objects: active
+            .map(|manifest| {
+                (
+                    ObjectId::of(manifest, &namespace),
+                    takeover::version_of(manifest),
+                )
+            })
+            .collect(),
+        runs: !verified.placement().prepared,
+        hold: verified.is_single().then(|| Hold::of(spec)),
+        namespace,
+    }
+}
+
+/// Leaves all objects of this round as they are.
+fn apply_nothing(built: &mut Built<'_>) {
+    built
+        .done
+        .extend(built.objects.drain(..).map(|object| object.id));
 }
 
 impl Sources<'_> {
-    /// Takes the objects of the source out of `built`. `None` in any other member.
-    pub(super) async fn prepare(
-        &self,
-        built: &mut Built<'_>,
-        awaits_promotion: bool,
-    ) -> Option<Prepared> {
-        let verified = &built.verified;
-        let (key, spec) = (verified.key(), verified.spec());
-        if !spec.has_source_in(&self.stores.cluster.member) || verified.is_guest() {
-            return None;
+    /// In the source, takes its objects out of `built`.
+    pub(super) async fn prepare(&self, built: &mut Built<'_>, awaits_promotion: bool) -> Part {
+        let key = built.verified.key();
+        if !built
+            .verified
+            .spec()
+            .has_source_in(&self.stores.cluster.member)
+            || built.verified.is_guest()
+        {
+            return self.prepare_host(built).await;
         }
-        let (namespace, database) = (verified.consent().namespace.clone(), database::setup(built));
-        let ids: Vec<_> = spec
+        let (observed, handover) = (observed_of(built), self.due_handover(built));
+        if handover.is_some()
+            && self
+                .stores
+                .inventories
+                .has(key, |known| known.source.is_none())
+        {
+            match self.can_take_over(key, &observed).await {
+                Ok(None) => {}
+                Ok(Some(cause)) => return Part::Host(Some(format!("it waits for {cause}"))),
+                Err(error) => return Part::Host(Some(error.to_string())),
+            }
+        }
+        let ids: Vec<_> = built
+            .verified
+            .spec()
             .manifests
             .iter()
-            .map(|manifest| (ObjectId::of(manifest, &namespace), manifest))
+            .map(|manifest| ObjectId::of(manifest, &observed.namespace))
             .collect();
-        built
-            .objects
-            .retain(|object| ids.iter().all(|(id, _)| *id != object.id));
+        built.objects.retain(|object| !ids.contains(&object.id));
         built.absent.clear();
-        let active = ids
-            .into_iter()
-            .filter(|(id, _)| !PASSIVE_KINDS.contains(&id.kind.as_str()));
-        let versioned = active.map(|(id, manifest)| {
-            (
-                id,
-                manifest
-                    .api_version
-                    .rsplit('/')
-                    .next()
-                    .unwrap_or_default()
-                    .to_owned(),
-            )
-        });
-        let admission = verified
-            .fence()
-            .map(|fence| Admission::new(key, spec, fence.image, fence.key));
-        let fencing = admission
+        built.done.extend(handover.iter().flat_map(Handover::ids));
+        let fencing = observed
+            .admission
             .as_ref()
-            .map(|admission| Fencing::of(verified, admission));
-        let observed = Observed {
-            admission,
-            database,
-            objects: versioned.collect(),
-            runs: !verified.placement().prepared,
-            hold: verified.is_single().then(|| Hold::of(spec)),
-            namespace,
-        };
-        let serves = verified.placement().role.is_some_and(Role::serves);
+            .map(|admission| Fencing::of(&built.verified, admission));
+        let serves = built.verified.placement().role.is_some_and(Role::serves);
         built.verified.set_observed(observed.clone());
         let mut pending = self.observe(key, &observed).await;
         if let Ok(cause) = pending {
@@ -125,16 +166,35 @@ impl Sources<'_> {
         }
         // A follower's mover would overwrite the files of running pods, and copies need a hold that works.
         if !matches!(pending, Ok(None)) && (observed.runs || !serves) {
-            built
-                .done
-                .extend(built.objects.drain(..).map(|object| object.id));
+            apply_nothing(built);
         }
-        Some(Prepared {
+        Part::Source(Box::new(Prepared {
             observed,
             fencing,
             awaits_promotion,
+            handover,
             pending,
-        })
+        }))
+    }
+
+    async fn prepare_host(&self, built: &mut Built<'_>) -> Part {
+        let known = self
+            .stores
+            .inventories
+            .read(built.verified.key(), |known| known.source.clone());
+        let Some(mut observed) = known.flatten() else {
+            return Part::Host(None);
+        };
+        observed.runs = !built.verified.placement().prepared;
+        built.verified.set_observed(*observed.clone());
+        let pending = Box::pin(self.take_back(built, &observed)).await;
+        if matches!(pending, Ok(None)) {
+            let left = Self::left_objects(built, &observed);
+            built.verified.add_entries(left);
+        } else {
+            apply_nothing(built);
+        }
+        Part::Former(observed, pending)
     }
 
     /// Stops each mover that keeps a deleted claim alive, or that follows while the hold is unproven. Returns the cause of the round's wait.
@@ -188,9 +248,7 @@ impl Sources<'_> {
         let objects = self.stores.objects;
         let namespace = &observed.namespace;
         if !allows_sources(self.stores.client, namespace).await? {
-            return Ok(Some(format!(
-                "the label `{SOURCE_LABEL}=allowed` on namespace '{namespace}'"
-            )));
+            return Ok(Some(missing_label(namespace)));
         }
         self.stores.live.sources.lock().insert(key.clone());
         for (id, version) in observed
@@ -236,19 +294,28 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Opens the hold of a source that is to run, and adds the source's wait to `findings`. Only a source is `prepared`.
+    /// Opens the hold of a source that is to run, and adds the source's wait to `findings`.
     pub(super) async fn finish(
         &self,
         key: &WorkloadKey,
-        prepared: Option<Prepared>,
+        part: Part,
         findings: &mut Findings,
     ) -> Next {
-        let Some(prepared) = prepared else {
-            return Next::Done;
-        };
-        let pending = match (self.holder(key, &prepared.observed), &prepared.pending) {
-            (Some(holder), Ok(None)) => self.run_pods(&holder, &prepared, findings).await,
-            _ => prepared.pending,
+        let pending = match part {
+            Part::Host(None) => return Next::Done,
+            Part::Host(cause) => {
+                findings.unprepared = cause;
+                return Next::After(fences::CHECK_EVERY);
+            }
+            // Until then, an object may have the replicas of the source, or may have left the release.
+            Part::Former(observed, Ok(None))
+                if findings.is_empty() && findings.lingering.is_empty() =>
+            {
+                self.forget_source(key, &observed).await.map(|()| None)
+            }
+            Part::Former(_, Ok(None)) => return Next::After(fences::CHECK_EVERY),
+            Part::Former(_, pending) => pending,
+            Part::Source(prepared) => self.finish_source(key, *prepared, findings).await,
         };
         match pending {
             Ok(None) if findings.unprepared.is_none() => return Next::After(CHECK_EVERY),
@@ -257,6 +324,29 @@ impl Sources<'_> {
             Err(error) => findings.refuse("source".to_owned(), &error),
         }
         Next::After(2 * LOOK_AGAIN)
+    }
+
+    async fn finish_source(
+        &self,
+        key: &WorkloadKey,
+        prepared: Prepared,
+        findings: &mut Findings,
+    ) -> Pending {
+        let holder = self.holder(key, &prepared.observed);
+        match (&prepared.pending, &prepared.handover, holder) {
+            (Ok(None), Some(handover), holder) => {
+                if let Some(holder) = holder {
+                    findings.unprepared =
+                        fences::require(&holder, prepared.fencing.as_ref(), true).await?;
+                }
+                if findings.unprepared.is_none() {
+                    Box::pin(self.hand_over(key, handover)).await?;
+                }
+                Ok(None)
+            }
+            (Ok(None), None, Some(holder)) => self.run_pods(&holder, &prepared, findings).await,
+            _ => prepared.pending,
+        }
     }
 
     /// Lets the application's pods start, and with their fences. Returns the cause of a wait.

@@ -30,6 +30,11 @@ impl AgeKey {
         Self(derive("hanse/questions/v1", &member.seed()))
     }
 
+    /// The key to which a source encrypts Helm's records for a member.
+    pub fn for_records(member: &PrivateKey) -> Self {
+        Self(derive("hanse/records/v1", &member.seed()))
+    }
+
     /// The id of the circle with this key.
     pub(super) fn id(&self) -> Digest {
         Digest(derive("hanse/circle/v1", &self.0))
@@ -61,7 +66,7 @@ impl AgeKey {
     }
 
     /// Reverses [`seal_to`].
-    pub(super) fn open(&self, ciphertext: &str) -> Option<Vec<u8>> {
+    pub fn open(&self, ciphertext: &str) -> Option<Vec<u8>> {
         let packed = self.decrypt(&BASE64_STANDARD.decode(ciphertext).ok()?)?;
         let mut plain = Vec::new();
         GzDecoder::new(&packed[..])

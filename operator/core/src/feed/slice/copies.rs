@@ -4,6 +4,8 @@ use super::{HostStanding, HostState, OwnedWorkload, PlacementPhase};
 use crate::{
     data::CopyReport,
     id::{Epoch, MemberName},
+    report::Uncaptured,
+    rollout::Upgrade,
 };
 
 /// Why a failover would lose more than `data.maxLoss` allows.
@@ -70,11 +72,35 @@ impl OwnedWorkload {
         has_moved_back && !has_worked && !self.has_sound_primary()
     }
 
+    /// Whether its new source has yet to hand the objects to the tool that deploys them.
+    #[must_use]
+    pub fn is_being_taken_over(&self) -> bool {
+        let confirmed = self.records.as_ref().map_or(0, |records| records.takeovers);
+        self.spec
+            .source
+            .as_ref()
+            .is_some_and(|source| source.takeovers != confirmed)
+    }
+
+    /// The upgrade in its source whose version it does not have yet.
+    #[must_use]
+    pub fn upgrade(&self) -> Option<&Upgrade> {
+        self.records.as_ref()?.upgrade.as_ref()
+    }
+
     /// The member of `spec.source`, if it is to get the application back now. Without a host name, its clients have not moved.
     #[must_use]
     pub fn due_return(&self) -> Option<&MemberName> {
         let member = &self.spec.source.as_ref()?.member;
+        let uncaptured = self
+            .hosts
+            .get(member)?
+            .report
+            .as_ref()
+            .and_then(|report| report.uncaptured.as_deref());
+        // The source would start another version than the primary runs.
         let is_wanted = self.lineage.as_ref()?.is_displaced
+            && matches!(uncaptured, None | Some(Uncaptured::LeftBehind(_)))
             && self.spec.traffic.is_empty()
             && self.spec.failover.failback_after_seconds != Some(0)
             && self.drill.as_ref().is_none_or(|drill| drill.ended)

@@ -1,13 +1,16 @@
 //! The rules for workloads with `spec.source`, whose objects outlive the workload in the source.
 
 use super::{Rejection, State, Workload};
-use crate::{id::WorkloadKey, workload::WorkloadSpec};
+use crate::{
+    id::{MemberName, WorkloadKey},
+    workload::{Source, WorkloadSpec},
+};
 
 impl State {
     /// The source's pods run whatever the ledger decides, unless they are held. So no edit may begin or end that hold's job.
     pub(super) fn check_source(
         &self,
-        key: &WorkloadKey,
+        (key, home): (&WorkloadKey, &MemberName),
         existing: Option<&Workload>,
         spec: &WorkloadSpec,
     ) -> Result<(), Rejection> {
@@ -38,18 +41,55 @@ impl State {
             return Ok(());
         };
         let before = member_of(&existing.spec);
+        let keeps_data = existing.spec.data.is_some() == spec.data.is_some();
+        if let Some((old, new)) = existing.spec.source.as_ref().zip(spec.source.as_ref())
+            && (old.takeovers != new.takeovers && keeps_data)
+        {
+            return self.check_takeover((key, home), spec, old, new);
+        }
         let is_allowed = match (&before, &wanted) {
             (None, None) => true,
             (Some(member), None) => !is_live_cluster(member),
-            (_, Some(_)) => before == wanted && existing.spec.data.is_some() == spec.data.is_some(),
+            (_, Some(_)) => before == wanted && keeps_data,
         };
         if is_allowed {
             return Ok(());
         }
         Err(Rejection::invalid(
-            "`source.member` and the presence of `data` cannot change, and `source` can go only after its member is revoked: \
-             delete the workload, and create it again",
+            "`source.member` cannot change without `kubectl hanse federate --take-over`. The presence of `data` cannot change, and `source` \
+             can go only after its member is revoked: delete the workload, and create it again",
         ))
+    }
+
+    /// Only a member with the workload's objects can hand them to its own Helm.
+    fn check_takeover(
+        &self,
+        (key, home): (&WorkloadKey, &MemberName),
+        spec: &WorkloadSpec,
+        old: &Source,
+        new: &Source,
+    ) -> Result<(), Rejection> {
+        let objection = if new.takeovers != old.takeovers.saturating_add(1)
+            || new.member == old.member
+        {
+            format!(
+                "{} has taken the source over, and this version is older: apply it with that `spec.source`",
+                old.member
+            )
+        } else if new.member != *home {
+            format!(
+                "only {} itself can take the source over: run `kubectl hanse federate --take-over` there",
+                new.member
+            )
+        } else if self.placements.get(key, home).is_none() && self.prepared.get(key, home).is_none()
+        {
+            format!("{home} is neither a host nor a follower of the workload")
+        } else if spec.has_database() {
+            "the source of a CloudNativePG database cannot move: edit the workload's manifests instead".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(Rejection::invalid(objection))
     }
 
     /// A deletion lets the application start in its source, and deletes the copies in the other members.

@@ -3,7 +3,7 @@
 use super::{Rejection, Rollout, State, Workload, drills, rows::at_revision};
 use crate::{
     id::{Epoch, MemberName, WorkloadKey},
-    rollout::{Phase, PodRestart, Progress, Steering, Verdict},
+    rollout::{Phase, PodRestart, Progress, Steering, Upgrade, Verdict},
     workload::Manifest,
 };
 
@@ -70,6 +70,27 @@ impl State {
             } => {
                 row.records.get_or_insert_default().rehearsal =
                     Some(self.rehearsal(member, seconds, &verdict)?);
+            }
+            Steering::BeginUpgrade { member, revision } => {
+                let records = row.records.get_or_insert_default();
+                let since = records.upgrade.as_ref().map_or_else(
+                    || (self.time_ms / 1_000).cast_signed(),
+                    |earlier| earlier.since,
+                );
+                records.upgrade = Some(Upgrade {
+                    member,
+                    revision,
+                    since,
+                });
+            }
+            Steering::EndUpgrade { revision } => {
+                row.records
+                    .get_or_insert_default()
+                    .upgrade
+                    .take_if(|upgrade| upgrade.revision == revision);
+            }
+            Steering::ConfirmTakeover { takeovers } => {
+                row.records.get_or_insert_default().takeovers = takeovers;
             }
             Steering::Pin => return self.pin(index, key, true),
             Steering::Unpin => return self.pin(index, key, false),

@@ -64,7 +64,7 @@ impl State {
             return Err(Rejection::Conflict { base, current });
         }
         self.check_room(key, existing, signed)?;
-        self.check_source(key, existing, &spec)?;
+        self.check_source((key, &home), existing, &spec)?;
         if spec
             .data
             .as_ref()

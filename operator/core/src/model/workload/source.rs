@@ -23,6 +23,9 @@ pub struct Source {
     /// Selects the objects with these labels. Without a release and labels, the whole namespace is selected.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub selector: BTreeMap<String, String>,
+    /// How often `member` has changed.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub takeovers: u32,
 }
 
 impl WorkloadSpec {

@@ -227,10 +227,13 @@ async fn ask(
         Denial::Unavailable("this member reaches no leader: see `kubectl hanse status`".into())
     })?;
     let mut request = request_of(cluster, object)?;
-    if request.query.is_inspection() == is_session {
-        return Err(Denial::Refused(
-            "an Inspection asks for pods, Events and logs, and a Session for all else".into(),
-        ));
+    let is_allowed = if is_session {
+        request.query.is_session()
+    } else {
+        request.query.is_inspection()
+    };
+    if !is_allowed {
+        return Err(Denial::Refused("an Inspection asks for pods, Events and logs, and a Session for a shell, a tunnel or a rehearsal".into()));
     }
     let mut chosen = None;
     if let Query::Connect { meeting, .. } = &mut request.query {

@@ -5,11 +5,13 @@
 
 mod read;
 mod survey;
+mod upgrades;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use hanse_core::{
     health,
+    id::{Digest, MemberName},
     level::Level,
     source::{Capture, Uncaptured},
     workload::{Manifest, Source},
@@ -24,6 +26,7 @@ use kube::{
     runtime::events::{Event, EventType},
 };
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep_until};
 
 use self::{
@@ -43,6 +46,13 @@ const SECRETS_ANNOTATION: &str = "hanse.dev/source-secrets";
 /// Annotation on a workload: the next capture of a held source may stop a part of the application.
 const CAPTURE_ANNOTATION: &str = "hanse.dev/capture";
 
+/// Annotation on a workload: the hash of the last capture's manifests.
+const CAPTURED_ANNOTATION: &str = "hanse.dev/captured";
+
+fn hash_of(capture: &Capture) -> String {
+    Digest(Sha256::digest(json!(capture.manifests).to_string()).into()).to_string()
+}
+
 /// An object that runs or serves by the manifests `before`, and not by the manifests `after`. In a held source, an administrator sees only
 /// denied pods, and may take the application for dead. An upgrade may rename a `ConfigMap`, which has no `spec`.
 fn stopped_object(before: &[Value], after: &[Value]) -> Option<String> {
@@ -60,6 +70,34 @@ fn stopped_object(before: &[Value], after: &[Value]) -> Option<String> {
         .filter(is_active)
         .filter_map(title)
         .find(|object| !active.contains(object))
+}
+
+/// Fails for a capture that would stop a part of the primary, or would undo the edit that `editor` has made while the source was down.
+fn check_loss(
+    key: &ObjectKey,
+    object: &FederatedWorkload,
+    capture: &Capture,
+    is_held: bool,
+    editor: Option<&MemberName>,
+) -> Result<(), Obstacle> {
+    let (namespace, workload) = key;
+    let confirm =
+        format!("`kubectl -n {namespace} annotate fwl {workload} {CAPTURE_ANNOTATION}=true`");
+    if let Some(stopped) =
+        stopped_object(&object.spec.manifests, &capture.manifests).filter(|_| is_held)
+    {
+        return Err(Obstacle::new(&format!(
+            "{stopped} was deleted or scaled to 0 in the held source, which would stop it in the primary: undo that, or confirm it with {confirm}"
+        )));
+    }
+    let is_unchanged = object.annotations().get(CAPTURED_ANNOTATION) == Some(&hash_of(capture));
+    match editor.filter(|_| is_unchanged && object.spec.manifests != capture.manifests) {
+        Some(editor) => Err(Obstacle::new(&format!(
+            "{editor} has edited the manifests, and the source still has the version before that edit: make the same change in the \
+             source's objects, or undo the edit with {confirm}"
+        ))),
+        None => Ok(()),
+    }
 }
 
 fn recorded_secrets(object: &FederatedWorkload) -> BTreeMap<String, String> {
@@ -115,6 +153,13 @@ impl Look {
 impl Observer<'_> {
     /// Runs until it is dropped. `rounds` gets each workload whose Secrets have changed.
     pub(super) async fn capture_sources(&self, rounds: &Agenda<ObjectKey>) {
+        tokio::join!(
+            Box::pin(self.look_at_sources(rounds)),
+            Box::pin(self.note_upgrades())
+        );
+    }
+
+    async fn look_at_sources(&self, rounds: &Agenda<ObjectKey>) {
         let changed = Agenda::new();
         self.objects.tell(&changed);
         let mut looks: BTreeMap<ObjectKey, Option<Look>> = BTreeMap::new();
@@ -183,6 +228,9 @@ impl Observer<'_> {
                 rounds.mark(key.clone());
             }
             (found, is_written) = (written.and(found), true);
+        }
+        if found.is_ok() && is_written {
+            self.end_upgrade(&key, source).await;
         }
         let kind = found.as_ref().err().map(|obstacle| obstacle.kind);
         let upgrading_since =
@@ -287,6 +335,13 @@ impl Observer<'_> {
         let level = slice.as_ref().map(|slice| slice.federation.level);
         let level =
             level.ok_or_else(|| Kind::Upgrading.because("this operator is not attached yet"))?;
+        let owned = self.workload_key(key).zip(slice.as_deref());
+        let owned = owned.and_then(|(key, slice)| slice.workload(&key));
+        if owned.is_some_and(|owned| {
+            owned.is_being_taken_over() || !owned.spec.has_source_in(&source.member)
+        }) {
+            return Err(Kind::Upgrading.because("the source moves to another cluster"));
+        }
         let application = Application {
             client: &self.cluster.client,
             namespace: &key.0,
@@ -302,8 +357,7 @@ impl Observer<'_> {
         let (selection, left_behind) =
             read_selection(application, &mut surroundings.survey).await?;
         surroundings.left_behind = left_behind;
-        let owned = self.workload_key(key).zip(slice.as_deref());
-        let lineage = owned.and_then(|(key, slice)| slice.workload(&key)?.lineage.as_ref());
+        let lineage = owned.and_then(|owned| owned.lineage.as_ref());
         let is_held = lineage.is_some_and(|lineage| lineage.source != source.member);
         let is_single = object.spec.placement.mode == PlacementMode::Single;
         let capture = if application.is_whole {
@@ -314,15 +368,11 @@ impl Observer<'_> {
                 .map_err(|cause| Obstacle::new(&cause))?
         };
         self.check_secrets(key, object, &capture).await?;
-        if is_held
-            && !object.annotations().contains_key(CAPTURE_ANNOTATION)
-            && let Some(stopped) = stopped_object(&object.spec.manifests, &capture.manifests)
-        {
-            let (namespace, workload) = key;
-            return Err(Obstacle::new(&format!(
-                "{stopped} was deleted or scaled to 0 in the held source, which would stop it in the primary: undo that, or confirm it with \
-                 `kubectl -n {namespace} annotate fwl {workload} {CAPTURE_ANNOTATION}=true`"
-            )));
+        if !object.annotations().contains_key(CAPTURE_ANNOTATION) {
+            let editor = owned
+                .map(|owned| &owned.home)
+                .filter(|home| **home != source.member);
+            check_loss(key, object, &capture, is_held, editor)?;
         }
         if let Some(unready) = selection.unready().filter(|_| !is_held) {
             let kind = if self.is_captured(key, object, &capture) {
@@ -349,13 +399,15 @@ impl Observer<'_> {
             .data
             .as_ref()
             .map(|_| json!(capture.secret_uids).to_string());
+        let hash = hash_of(capture);
         if object.spec.manifests == capture.manifests
+            && object.annotations().get(CAPTURED_ANNOTATION) == Some(&hash)
             && object.annotations().get(SECRETS_ANNOTATION) == uids.as_ref()
             && json!(object.spec.references) == json!(references)
         {
             return Ok(());
         }
-        let metadata = json!({"uid": object.uid(), "annotations": {SECRETS_ANNOTATION: uids, CAPTURE_ANNOTATION: null}});
+        let metadata = json!({"uid": object.uid(), "annotations": {SECRETS_ANNOTATION: uids, CAPTURED_ANNOTATION: hash, CAPTURE_ANNOTATION: null}});
         let patch = json!({"metadata": metadata, "spec": {"manifests": capture.manifests, "references": references}});
         let api = Api::<FederatedWorkload>::namespaced(
             self.cluster.client.clone(),

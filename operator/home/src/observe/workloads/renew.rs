@@ -226,7 +226,11 @@ impl Observer<'_> {
             .spec
             .manifests
             .iter()
-            .any(|manifest| manifest.reference_source() == Some(self.cluster.member.as_str()));
+            .filter_map(|manifest| manifest.reference_source())
+            .any(|source| {
+                source == self.cluster.member.as_str()
+                    || owned.spec.has_source_in(&self.cluster.member)
+            });
         let rules = self.due_rules(round, slice, owned, synced.is_some());
         if rules.is_none() && !needs_new_key && !has_old_signature && !reads_here {
             return Ok(postponed(round, pause));

@@ -358,17 +358,19 @@ impl<'a> Sealing<'a> {
         stored: Option<&WorkloadSpec>,
     ) -> Result<(), SealError> {
         let here = &self.cluster.member;
+        // A new source also reads the references that the former source has read.
+        let is_source = spec.has_source_in(here);
         for manifest in spec.manifests.iter_mut().filter(|manifest| {
             manifest
                 .reference_source()
-                .is_some_and(|source| source.is_empty() || source == here.as_str())
+                .is_some_and(|source| is_source || source.is_empty() || source == here.as_str())
         }) {
             if !self.uplink.is_strict() {
                 return Err(SealError::Refused("`references` needs level 3, which the federation gets when all voters are upgraded".into()));
             }
             let kept = || stored_reference(stored?, manifest);
             let Some(read) = kept()
-                .filter(|reference| self.is_read_elsewhere(reference))
+                .filter(|reference| !is_source && self.is_read_elsewhere(reference))
                 .or_else(|| self.shareable.read(manifest, key, here))
                 .or_else(kept)
             else {

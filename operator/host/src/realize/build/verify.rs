@@ -18,7 +18,10 @@ use hanse_core::{
 use hanse_operator_member::seal::SealError;
 
 use crate::realize::objects::inventory::Inventory;
-use crate::realize::objects::{id::ObjectId, inventory::Observed};
+use crate::realize::objects::{
+    id::ObjectId,
+    inventory::{Entry, Observed},
+};
 
 /// A placement with all inputs of its verification. The first of five steps.
 pub(crate) struct Dereferenced<'a> {
@@ -58,7 +61,7 @@ pub(crate) struct Verified<'a> {
     written: WorkloadSpec,
     /// With the overrides that are for this member.
     overridden: Option<WorkloadSpec>,
-    /// The manifests that its data driver adds.
+    /// The manifests that its data driver and its source add.
     added: Vec<Manifest>,
     consent: Consent,
     guest: bool,
@@ -110,7 +113,7 @@ impl<'a> Verified<'a> {
         self.spec().manifests.iter().zip(&self.written.manifests)
     }
 
-    /// The manifests that its data driver adds.
+    /// The manifests that its data driver and its source add.
     pub(crate) fn added(&self) -> &[Manifest] {
         &self.added
     }
@@ -206,6 +209,14 @@ impl<'a> Verified<'a> {
     /// Sets the record of a source that its inventory gets.
     pub(crate) fn set_observed(&mut self, observed: Observed) {
         self.inventory.get_or_insert_default().source = Some(observed.into());
+    }
+
+    /// Adds entries to its inventory.
+    pub(crate) fn add_entries(&mut self, entries: Vec<(ObjectId, Entry)>) {
+        self.inventory
+            .get_or_insert_default()
+            .objects
+            .extend(entries);
     }
 
     /// The target of each route without `acmeChallenge`, by the route's name without a wildcard label.
@@ -366,6 +377,15 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         };
         (here.manifests, added) = site.render_under(driver, &placement.orders)?;
     }
+    let guard = spec.source.as_ref().and_then(|source| {
+        source.helm_guard(key, member, placement.prepared && spec.data.is_some())
+    });
+    added.extend(
+        guard
+            .filter(|_| *owner == key.owner)
+            .map(Manifest::try_from)
+            .transpose()?,
+    );
     let fence = match (spec.has_fences(), fence) {
         (false, _) => None,
         (true, Some(image)) => Some(Fence {

@@ -176,6 +176,15 @@ impl Holder<'_> {
         }
     }
 
+    /// Deletes the `ConfigMap`, also of a closed hold.
+    pub(crate) async fn remove(&self) -> Result<(), CallError> {
+        let id = self.id();
+        match self.objects.get(&id, "v1").await? {
+            Some(found) => self.objects.delete(&id, "v1", &found).await,
+            None => Ok(()),
+        }
+    }
+
     /// The pods of the application that have not ended.
     pub(crate) async fn pods(&self) -> Result<Vec<Value>, CallError> {
         let running = ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");

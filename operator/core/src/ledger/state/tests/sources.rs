@@ -184,3 +184,31 @@ fn the_invitation_of_a_witness_admits_no_cluster() {
     assert!(refusal.contains("only a witness"), "{refusal}");
     accepted(admit_witness(&mut ledger));
 }
+
+#[test]
+fn only_a_follower_itself_takes_the_source_over_and_no_older_version_takes_it_back() {
+    let mut ledger = upgraded_to(Level::SESSIONS);
+    accepted(ledger.ask(4, &put(&ledger, sourced("four"))));
+    let mut moved = sourced("one");
+    moved.source.as_mut().unwrap().takeovers = 1;
+    assert!(
+        ledger
+            .refused(4, &put(&ledger, moved.clone()))
+            .contains("only one itself")
+    );
+    assert!(
+        ledger
+            .refused(1, &put(&ledger, moved.clone()))
+            .contains("neither a host nor a follower")
+    );
+    ledger
+        .state
+        .prepared
+        .insert(workload(WEB), member("one"), Epoch(1));
+    accepted(ledger.ask(1, &put(&ledger, moved)));
+    assert!(
+        ledger
+            .refused(4, &put(&ledger, sourced("four")))
+            .contains("one has taken the source over")
+    );
+}

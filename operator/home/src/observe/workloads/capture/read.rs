@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use hanse_core::{
-    source::{OWNED_KINDS, Selection},
-    workload::SOURCE_LABEL,
+    source::{OWNED_KINDS, Selection, helm::OF_HELM},
+    workload::{SOURCE_LABEL, Source},
 };
 use hanse_operator_member::cluster::{CallError, allows_sources, bounded, optional};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
-    Api,
+    Api, Client,
     api::{ApiResource, DynamicObject, ListParams, ObjectMeta},
     core::GroupVersionKind,
 };
@@ -67,11 +67,8 @@ pub(super) async fn read_selection(
             "its administrator has not consented: kubectl label namespace {namespace} {SOURCE_LABEL}=allowed"
         )));
     }
-    let record = newest_record(application).await?;
-    let status = record
-        .as_ref()
-        .and_then(|record| record.labels.as_ref()?.get("status"));
-    if status.is_some_and(|status| status.starts_with("pending-") || status == "uninstalling") {
+    let record = newest_record(application.client, namespace, application.source).await?;
+    if record.as_ref().is_some_and(is_pending) {
         return Err(Kind::Upgrading.because("Helm has not finished its last operation"));
     }
     survey.refresh(application, record.as_ref()).await?;
@@ -162,17 +159,33 @@ async fn owners_of_pods_and_claims(
 
 /// Helm judges a release by this record alone: a killed upgrade leaves its pending record behind. Helm may store its records elsewhere
 /// than in Secrets.
-async fn newest_record(application: Application<'_>) -> Result<Option<ObjectMeta>, CallError> {
-    let Some(release) = &application.source.helm_release else {
+pub(super) async fn newest_record(
+    client: &Client,
+    namespace: &str,
+    source: &Source,
+) -> Result<Option<ObjectMeta>, CallError> {
+    let Some(selector) = source.records(OF_HELM) else {
         return Ok(None);
     };
-    let api = Api::<Secret>::namespaced(application.client.clone(), application.namespace);
-    let which = ListParams::default().labels(&format!("owner=helm,name={release}"));
+    let api = Api::<Secret>::namespaced(client.clone(), namespace);
+    let which = ListParams::default().labels(&selector);
     let records = bounded(api.list_metadata(&which))
         .await?
         .into_iter()
         .map(|record| record.metadata);
-    Ok(records.max_by_key(|record| record.labels.as_ref()?.get("version")?.parse::<u64>().ok()))
+    Ok(records.max_by_key(revision_of))
+}
+
+pub(super) fn revision_of(record: &ObjectMeta) -> Option<u32> {
+    record.labels.as_ref()?.get("version")?.parse().ok()
+}
+
+pub(super) fn is_pending(record: &ObjectMeta) -> bool {
+    let status = record
+        .labels
+        .as_ref()
+        .and_then(|labels| labels.get("status"));
+    status.is_some_and(|status| status.starts_with("pending-") || status == "uninstalling")
 }
 
 fn api_of(application: Application<'_>, resource: &ApiResource) -> Api<DynamicObject> {

@@ -1,0 +1,322 @@
+//! Copies Helm's records from the source into the owner's other hosts, where Helm does not see them until a takeover.
+//!
+//! A record has the chart and all its values, so it stays out of the ledger and of other owners' clusters.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use hanse_core::{
+    id::{Generation, MemberName, WorkloadKey},
+    inspection::{Denial, Query, Request, Response, SignedRequest},
+    level::Level,
+    slice::Slice,
+    source::helm::{COPIED_ANNOTATION, OF_HANSE, OF_HELM, guard_name},
+    workload::Source,
+};
+use hanse_operator_member::{
+    cluster::{CallError, allows_sources, applying, bounded, merging, optional},
+    seal::AgeKey,
+};
+use k8s_openapi::api::core::v1::Secret;
+use kube::{
+    Api, ResourceExt as _,
+    api::{DeleteParams, ListParams, Patch},
+    core::ObjectMeta,
+};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use super::Sources;
+use crate::realize::objects::id::ObjectId;
+
+/// The records that are copied: Helm's default for `--history-max`.
+const MAX_RECORDS: usize = 10;
+
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// An upgrade that changes no object has no other sign.
+const COPY_EVERY: Duration = Duration::from_mins(1);
+
+const COPY_AGAIN: Duration = Duration::from_secs(10);
+
+/// A new version, or the end of an upgrade, has a new record.
+type Sign = (Generation, bool);
+
+fn label<'a>(record: &'a ObjectMeta, name: &str) -> &'a str {
+    record
+        .labels
+        .as_ref()
+        .and_then(|labels| labels.get(name))
+        .map_or("", String::as_str)
+}
+
+fn failed(error: impl std::fmt::Display) -> Denial {
+    Denial::Unavailable(error.to_string())
+}
+
+impl Sources<'_> {
+    fn secrets(&self, key: &WorkloadKey) -> Api<Secret> {
+        Api::namespaced(self.stores.client.clone(), key.namespace.as_str())
+    }
+
+    async fn records(
+        &self,
+        key: &WorkloadKey,
+        source: &Source,
+        owner: &str,
+    ) -> Result<Vec<ObjectMeta>, CallError> {
+        let Some(selector) = source.records(owner) else {
+            return Ok(Vec::new());
+        };
+        let listed = bounded(
+            self.secrets(key)
+                .list_metadata(&ListParams::default().labels(&selector)),
+        )
+        .await?;
+        Ok(listed.into_iter().map(|record| record.metadata).collect())
+    }
+
+    /// Shows the records to Helm, or hides them. A record that Helm uses has no owner, so that it outlasts the workload.
+    pub(super) async fn relabel_records(
+        &self,
+        key: &WorkloadKey,
+        source: &Source,
+        (from, to): (&str, &str),
+    ) -> Result<(), CallError> {
+        let patch =
+            Patch::Merge(json!({"metadata": {"labels": {"owner": to}, "ownerReferences": null}}));
+        for name in self
+            .records(key, source, from)
+            .await?
+            .into_iter()
+            .filter_map(|record| record.name)
+        {
+            optional(self.secrets(key).patch_metadata(&name, &merging(), &patch)).await?;
+        }
+        Ok(())
+    }
+
+    /// The source's answer to [`Query::Records`], or to [`Query::Record`] with its `name`.
+    pub(in crate::realize) async fn lend_records(
+        &self,
+        key: &WorkloadKey,
+        name: Option<&str>,
+    ) -> Result<Response, Denial> {
+        let slice = self.stores.ledger.slice();
+        let owned = slice
+            .as_ref()
+            .and_then(|slice| slice.workload(key))
+            .filter(|owned| !owned.is_being_taken_over());
+        let source = owned
+            .and_then(|owned| owned.spec.source.as_deref())
+            .filter(|source| source.member == self.stores.cluster.member);
+        let source = source.ok_or_else(|| failed("it is not the source"))?;
+        if !allows_sources(self.stores.client, key.namespace.as_str())
+            .await
+            .map_err(failed)?
+        {
+            return Err(failed(super::missing_label(key.namespace.as_str())));
+        }
+        let mut records = self.records(key, source, OF_HELM).await.map_err(failed)?;
+        records.retain(|record| !label(record, "status").starts_with("pending-"));
+        records
+            .sort_by_key(|record| std::cmp::Reverse(label(record, "version").parse::<u32>().ok()));
+        let versions: BTreeMap<_, _> = records
+            .into_iter()
+            .take(MAX_RECORDS)
+            .filter_map(|it| it.name.zip(it.resource_version))
+            .collect();
+        let Some(name) = name else {
+            return Ok(Response::Records(versions));
+        };
+        if !versions.contains_key(name) {
+            return Err(failed("it has no such record"));
+        }
+        let record = bounded(self.secrets(key).get(name)).await.map_err(failed)?;
+        Ok(Response::Record(
+            json!({"labels": record.labels(), "data": record.data}).to_string(),
+        ))
+    }
+
+    /// Runs until it is dropped.
+    pub(in crate::realize) async fn copy_records(&self) {
+        let (mut slices, mut due) = (
+            self.stores.uplink.slice(),
+            BTreeMap::<WorkloadKey, (Sign, Instant, bool)>::new(),
+        );
+        loop {
+            let slice = slices
+                .borrow_and_update()
+                .clone()
+                .filter(|slice| slice.federation.level >= Level::SESSIONS);
+            let earlier = std::mem::take(&mut due);
+            let Some(slice) = &slice else {
+                if slices.changed().await.is_err() {
+                    return;
+                }
+                continue;
+            };
+            for key in slice.placements.keys() {
+                let Some((source, sign)) = self.followed_source(slice, key) else {
+                    continue;
+                };
+                let last = earlier.get(key).copied();
+                let next = match last {
+                    Some(last @ (known, at, _)) if known == sign && at > Instant::now() => last,
+                    _ => match Box::pin(self.copy_records_of(slice, key, source)).await {
+                        Ok(()) => (sign, Instant::now() + COPY_EVERY, false),
+                        Err(error) => {
+                            if last.is_none_or(|(.., has_failed)| !has_failed) {
+                                warn!(workload = %key, %error, "cannot copy Helm's records from the source, retrying");
+                            }
+                            (sign, Instant::now() + COPY_AGAIN, true)
+                        }
+                    },
+                };
+                due.insert(key.clone(), next);
+            }
+            sleep(LOOK_EVERY).await;
+            if due.is_empty() && slices.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// The source of a Helm release of this owner, if that source is another member that can answer.
+    fn followed_source<'s>(
+        &self,
+        slice: &'s Slice,
+        key: &WorkloadKey,
+    ) -> Option<(&'s Source, Sign)> {
+        let owned = slice
+            .workload(key)
+            .filter(|owned| !owned.is_being_taken_over())?;
+        let source = owned.spec.source.as_deref().filter(|source| {
+            source.helm_release.is_some() && source.member != self.stores.cluster.member
+        })?;
+        let row = slice.members.get(&source.member)?;
+        let is_follower = self
+            .stores
+            .inventories
+            .has(key, |known| known.source.is_none());
+        (row.lease.is_held() && row.level >= Level::SESSIONS && is_follower)
+            .then(|| (source, (owned.generation, owned.upgrade().is_some())))
+    }
+
+    async fn copy_records_of(
+        &self,
+        slice: &Slice,
+        key: &WorkloadKey,
+        source: &Source,
+    ) -> Result<(), Denial> {
+        let guard = ObjectId::named(key.namespace.as_str(), ("", "ConfigMap"), &guard_name(key));
+        let guard = self
+            .stores
+            .objects
+            .get(&guard, "v1")
+            .await
+            .map_err(failed)?
+            .ok_or_else(|| failed("its objects are not applied yet"))?;
+        let Response::Records(versions) = self
+            .ask_source(slice, key, &source.member, Query::Records)
+            .await?
+        else {
+            return Err(failed("its answer is about something else"));
+        };
+        let (api, copies) = (
+            self.secrets(key),
+            self.records(key, source, OF_HANSE).await.map_err(failed)?,
+        );
+        let prefix = format!(
+            "sh.helm.release.v1.{}.v",
+            source.helm_release.as_deref().unwrap_or_default()
+        );
+        let of_release: Vec<_> = versions
+            .iter()
+            .filter(|(name, _)| name.starts_with(&prefix))
+            .take(MAX_RECORDS)
+            .collect();
+        for (name, version) in of_release {
+            let version = format!("{}/{version}", source.member);
+            let copy = copies.iter().find(|copy| copy.name.as_ref() == Some(name));
+            let is_current = copy
+                .and_then(|copy| copy.annotations.as_ref()?.get(COPIED_ANNOTATION))
+                == Some(&version);
+            // This cluster's own Helm may have a release of the same name.
+            if is_current
+                || copy.is_none()
+                    && optional(api.get_metadata(name))
+                        .await
+                        .map_err(failed)?
+                        .is_some()
+            {
+                continue;
+            }
+            let Response::Record(text) = self
+                .ask_source(slice, key, &source.member, Query::Record(name.clone()))
+                .await?
+            else {
+                return Err(failed("its answer is about something else"));
+            };
+            let mut record: serde_json::Map<_, _> =
+                serde_json::from_str(&text).map_err(|_| failed("its record is unreadable"))?;
+            let mut labels: BTreeMap<String, String> = record
+                .remove("labels")
+                .and_then(|it| serde_json::from_value(it).ok())
+                .unwrap_or_default();
+            labels.insert("owner".to_owned(), OF_HANSE.to_owned());
+            let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": guard.name_any(), "uid": guard.uid()});
+            let metadata = json!({"name": name, "labels": labels, "annotations": {COPIED_ANNOTATION: version}, "ownerReferences": [owner]});
+            let secret = json!({"apiVersion": "v1", "kind": "Secret", "type": "helm.sh/release.v1", "metadata": metadata, "data": record.get("data")});
+            bounded(api.patch(name, &applying(), &Patch::Apply(secret)))
+                .await
+                .map_err(failed)?;
+        }
+        let outdated: Vec<_> = copies
+            .iter()
+            .filter_map(|copy| copy.name.as_ref())
+            .filter(|name| !versions.is_empty() && !versions.contains_key(*name))
+            .collect();
+        for name in outdated {
+            optional(api.delete(name, &DeleteParams::default()))
+                .await
+                .map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    /// Helm would deploy a forged record with its user's rights, so most voters have to certify the source's key.
+    async fn ask_source(
+        &self,
+        slice: &Slice,
+        key: &WorkloadKey,
+        source: &MemberName,
+        query: Query,
+    ) -> Result<Response, Denial> {
+        let uplink = self.stores.uplink;
+        let source_key = slice
+            .members
+            .get(source)
+            .ok_or_else(|| failed("the source is no member"))?
+            .key;
+        self.stores
+            .authors
+            .certify_key(&key.owner, source_key)
+            .await
+            .map_err(failed)?;
+        let own = AgeKey::for_records(&uplink.key());
+        let request = Request {
+            workload: key.clone(),
+            host: source.clone(),
+            recipient: own.recipient(),
+            query,
+        };
+        let signed = SignedRequest::sign(&slice.federation.id, &request, &uplink.key());
+        let plain = signed
+            .accept(uplink.inspect(signed.clone()).await?, &source_key)
+            .and_then(|ciphertext| own.open(&ciphertext));
+        plain
+            .and_then(|json| serde_json::from_slice(&json).ok())
+            .ok_or_else(|| failed("its answer is unreadable"))
+    }
+}

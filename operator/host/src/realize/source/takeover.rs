@@ -1,0 +1,384 @@
+//! Moves the source. The new source hands the objects that Hanse has applied to its Helm, and the former source takes Helm's objects back.
+//!
+//! Either way the pods restart once, because their fences move between their templates and the webhook.
+
+use std::time::Duration;
+
+use hanse_core::{
+    command::Command,
+    id::WorkloadKey,
+    rollout::Steering,
+    source::helm::{OF_HANSE, OF_HELM},
+    workload::{Manifest, Source},
+};
+use hanse_crds::names;
+use hanse_operator_member::cluster::{CallError, allows_sources, applying, optional};
+use kube::{
+    ResourceExt as _,
+    api::{DeleteParams, DynamicObject, PatchParams},
+};
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use super::Sources;
+use crate::realize::{
+    build::Built,
+    ledger::LOOK_AGAIN,
+    objects::{
+        Actor, Write,
+        id::ObjectId,
+        inventory::{Entry, FenceTrial, Observed},
+        marks::{self, Marks},
+    },
+};
+
+/// The fields in which this cluster has its own names for classes.
+const LOCAL_FIELDS: [&str; 3] = [
+    "ingressClassName",
+    "storageClassName",
+    "volumeClaimTemplates",
+];
+
+/// The prefixes of the field managers that deploy a source.
+const DEPLOYERS: [&str; 4] = ["argocd", "helm", "kubectl", "kustomize-controller"];
+
+/// The time in which the garbage collector releases the pods of a deleted `StatefulSet`.
+const RELEASED_WITHIN: Duration = Duration::from_secs(20);
+
+/// The objects that a new source has yet to hand to its tool.
+pub(super) struct Handover {
+    source: Source,
+    /// Each object as the tool would have deployed it, with its version.
+    objects: Vec<(ObjectId, String, Value)>,
+}
+
+impl Handover {
+    pub(super) fn ids(&self) -> impl Iterator<Item = ObjectId> {
+        self.objects.iter().map(|(id, ..)| id.clone())
+    }
+}
+
+pub(super) fn version_of(manifest: &Manifest) -> String {
+    manifest
+        .api_version
+        .rsplit('/')
+        .next()
+        .unwrap_or_default()
+        .to_owned()
+}
+
+fn claim_templates(object: &Value) -> Vec<&Value> {
+    let templates = object["spec"]["volumeClaimTemplates"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    templates
+        .map(|template| &template["metadata"]["name"])
+        .collect()
+}
+
+/// The managed fields of `object` with the fields of its deployers as Hanse's, so that Hanse's next apply removes the fields that it lacks.
+fn as_applied_by_hanse(object: &DynamicObject, api_version: &str) -> Vec<Value> {
+    let (mut fields, mut entries) = (json!({}), Vec::new());
+    for entry in object.managed_fields() {
+        let manager = entry.manager.as_deref().unwrap_or_default();
+        let is_deployer = manager == names::FIELD_MANAGER
+            || DEPLOYERS.iter().any(|prefix| manager.starts_with(prefix));
+        match entry
+            .fields_v1
+            .as_ref()
+            .filter(|_| is_deployer && entry.subresource.is_none())
+        {
+            Some(owned) => json_patch::merge(&mut fields, &owned.0),
+            None => entries.push(json!(entry)),
+        }
+    }
+    entries.push(json!({"manager": names::FIELD_MANAGER, "operation": "Apply", "apiVersion": api_version, "fieldsType": "FieldsV1", "fieldsV1": fields}));
+    entries
+}
+
+impl Sources<'_> {
+    /// The rest of a takeover by this member; `None` if the ledger has its confirmation.
+    pub(super) fn due_handover(&self, built: &Built<'_>) -> Option<Handover> {
+        let (verified, cluster) = (&built.verified, self.stores.cluster);
+        let (key, written, namespace) = (
+            verified.key(),
+            verified.written(),
+            &verified.consent().namespace,
+        );
+        let source = written.source.as_deref()?.clone();
+        let applied = self.stores.inventories.get(key).unwrap_or_default().objects;
+        let is_applied =
+            |manifest: &Manifest| applied.contains_key(&ObjectId::of(manifest, namespace));
+        let is_open = self
+            .stores
+            .ledger
+            .slice()?
+            .workload(key)?
+            .is_being_taken_over();
+        if !is_open && (source.takeovers == 0 || !written.manifests.iter().any(is_applied)) {
+            return None;
+        }
+        let attributes = self.stores.terms.attributes.borrow().clone()?;
+        let overridden = written
+            .in_member(|label| attributes.label((&cluster.member, &cluster.owner), label))
+            .ok()?;
+        let mut objects = Vec::new();
+        for manifest in overridden
+            .as_ref()
+            .unwrap_or(written)
+            .manifests
+            .iter()
+            .filter(|it| is_applied(it))
+        {
+            let (id, mut object) = (
+                ObjectId::of(manifest, namespace),
+                source.deployed(manifest.object().into(), namespace),
+            );
+            let local = built
+                .objects
+                .iter()
+                .find(|local| local.id == id)
+                .map_or(&Value::Null, |local| &local.object);
+            for field in LOCAL_FIELDS
+                .into_iter()
+                .filter(|field| !local["spec"][field].is_null())
+            {
+                object["spec"][field] = local["spec"][field].clone();
+            }
+            if let Some(templates) = object
+                .pointer_mut("/spec/volumeClaimTemplates")
+                .and_then(Value::as_array_mut)
+            {
+                templates.retain(|template| {
+                    !hanse_core::data::is_added_by_driver(
+                        template["metadata"]["name"].as_str().unwrap_or_default(),
+                        key,
+                    )
+                });
+            }
+            objects.push((id, version_of(manifest), object));
+        }
+        Some(Handover { source, objects })
+    }
+
+    /// Whether this cluster can be a source. Until then it stays an ordinary host, so that a takeover stops no application.
+    pub(super) async fn can_take_over(
+        &self,
+        key: &WorkloadKey,
+        observed: &Observed,
+    ) -> Result<Option<String>, CallError> {
+        if !allows_sources(self.stores.client, &observed.namespace).await? {
+            return Ok(Some(super::missing_label(&observed.namespace)));
+        }
+        match self.holder(key, observed) {
+            Some(holder) => holder.test().await,
+            None => Ok(None),
+        }
+    }
+
+    /// To be called once the hold is in place, and the webhook adds the fences.
+    pub(super) async fn hand_over(
+        &self,
+        key: &WorkloadKey,
+        handover: &Handover,
+    ) -> Result<(), CallError> {
+        let (objects, actor) = (self.stores.objects, Actor::of(self.stores.cluster));
+        let tool = PatchParams::apply(if handover.source.helm_release.is_some() {
+            "helm"
+        } else {
+            "kubectl"
+        })
+        .force();
+        for (id, version, object) in &handover.objects {
+            self.replace_if_templates_differ(id, version, object)
+                .await?;
+            objects
+                .write(id, version, object, Write::Apply(&tool), actor)
+                .await?;
+            // Hanse gives up its other fields, which would conflict with the tool's next change.
+            let labelled = json!({"apiVersion": object["apiVersion"], "kind": id.kind, "metadata": {"name": id.name, "labels": marks::labels(key)}});
+            objects
+                .write(id, version, &labelled, Write::Apply(&applying()), actor)
+                .await?;
+            self.drop_changed_fields(id, version).await?;
+        }
+        self.relabel_records(key, &handover.source, (OF_HANSE, OF_HELM))
+            .await?;
+        let mut inventory = self.stores.inventories.get(key).unwrap_or_default();
+        inventory
+            .objects
+            .retain(|id, _| handover.ids().all(|handed| handed != *id));
+        inventory.fence_trial = Some(FenceTrial::Passed);
+        self.stores.inventories.store(key, inventory).await?;
+        let request = Steering::ConfirmTakeover {
+            takeovers: handover.source.takeovers,
+        };
+        self.stores
+            .ledger
+            .confirm(Command::Steer {
+                workload: key.clone(),
+                request,
+            })
+            .await;
+        Ok(())
+    }
+
+    /// Hanse also owns the fields that it has patched, such as the replicas after a lease's end.
+    async fn drop_changed_fields(&self, id: &ObjectId, version: &str) -> Result<(), CallError> {
+        let Some(found) = self.stores.objects.get(id, version).await? else {
+            return Ok(());
+        };
+        let mut entries = found.managed_fields().to_vec();
+        entries.retain(|entry| {
+            entry.manager.as_deref() != Some(names::FIELD_MANAGER)
+                || entry.operation.as_deref() == Some("Apply")
+        });
+        if entries.len() == found.managed_fields().len() {
+            return Ok(());
+        }
+        let annotations = marks::ANNOTATIONS.map(|name| (name, Value::Null));
+        let metadata = json!({"resourceVersion": found.resource_version(), "managedFields": entries, "annotations": std::collections::BTreeMap::from(annotations)});
+        self.stores
+            .objects
+            .merge(id, version, &json!({"metadata": metadata}))
+            .await
+    }
+
+    /// A follower's `StatefulSet` has one more claim template, and templates cannot change. So it is made anew, and adopts its pods and claims.
+    async fn replace_if_templates_differ(
+        &self,
+        id: &ObjectId,
+        version: &str,
+        wanted: &Value,
+    ) -> Result<(), CallError> {
+        let objects = self.stores.objects;
+        let found = if id.is("apps", "StatefulSet") {
+            objects.get(id, version).await?
+        } else {
+            None
+        };
+        if found.is_none_or(|found| {
+            found.metadata.deletion_timestamp.is_none()
+                && claim_templates(&found.data) == claim_templates(wanted)
+        }) {
+            return Ok(());
+        }
+        optional(
+            objects
+                .api(id, version)
+                .await?
+                .delete(&id.name, &DeleteParams::orphan()),
+        )
+        .await?;
+        let gone = async {
+            while objects.get(id, version).await?.is_some() {
+                sleep(LOOK_AGAIN).await;
+            }
+            Ok(())
+        };
+        timeout(RELEASED_WITHIN, gone)
+            .await
+            .map_err(|_| CallError::Unavailable(format!("{id} is still being deleted")))?
+    }
+
+    /// Makes the objects of a former source the objects of an ordinary host. Returns the cause of a wait.
+    pub(super) async fn take_back(
+        &self,
+        built: &Built<'_>,
+        observed: &Observed,
+    ) -> Result<Option<String>, CallError> {
+        let (verified, objects) = (&built.verified, self.stores.objects);
+        let key = verified.key();
+        if let Some(holder) = self
+            .holder(key, observed)
+            .filter(|_| verified.placement().prepared)
+            && let Some(cause) = holder.close(true).await?
+        {
+            return Ok(Some(cause));
+        }
+        let Some(source) = verified.spec().source.as_deref() else {
+            return Ok(None);
+        };
+        self.relabel_records(key, source, (OF_HELM, OF_HANSE))
+            .await?;
+        let manifests = verified.spec().manifests.iter().map(|manifest| {
+            (
+                ObjectId::of(manifest, &observed.namespace),
+                version_of(manifest),
+            )
+        });
+        let ids: std::collections::BTreeMap<_, _> =
+            manifests.chain(observed.objects.iter().cloned()).collect();
+        for (id, version) in &ids {
+            let Some(found) = objects.get(id, version).await? else {
+                continue;
+            };
+            if marks::workload_of(&found.metadata).is_none()
+                && (id.is("", "PersistentVolumeClaim") || is_of(source, &found))
+            {
+                let marks = Marks::of(key, verified.placement().epoch);
+                let api_version = found
+                    .types
+                    .as_ref()
+                    .map_or("v1", |types| &types.api_version);
+                let metadata = json!({
+                    "resourceVersion": found.resource_version(), "managedFields": as_applied_by_hanse(&found, api_version),
+                    "labels": marks.labels, "annotations": std::collections::BTreeMap::from(marks.annotations),
+                });
+                objects
+                    .merge(id, version, &json!({"metadata": metadata}))
+                    .await?;
+            }
+            if let Some(wanted) = built.objects.iter().find(|wanted| wanted.id == *id) {
+                self.replace_if_templates_differ(id, version, &wanted.object)
+                    .await?;
+            }
+        }
+        Ok(None)
+    }
+
+    /// The inventory's entries for the objects that have left the release since, so that they are pruned.
+    pub(super) fn left_objects(built: &Built<'_>, observed: &Observed) -> Vec<(ObjectId, Entry)> {
+        let manifests = &built.verified.spec().manifests;
+        let left = observed.objects.iter().filter(|(id, _)| {
+            manifests
+                .iter()
+                .all(|manifest| manifest.id() != id.manifest())
+        });
+        let entry = |id: &ObjectId, version: &str| Entry {
+            version: version.to_owned(),
+            wave: id.group_kind().wave(),
+            made: true,
+            stop: None,
+            scale: hanse_core::workload::ScalePath::default(),
+        };
+        left.map(|(id, version)| (id.clone(), entry(id, version)))
+            .collect()
+    }
+
+    /// Ends the hold of a former source, once its objects are those of an ordinary host.
+    pub(super) async fn forget_source(
+        &self,
+        key: &WorkloadKey,
+        observed: &Observed,
+    ) -> Result<(), CallError> {
+        let mut inventory = self.stores.inventories.get(key).unwrap_or_default();
+        if let Some(holder) = self.holder(key, observed) {
+            holder.remove().await?;
+        }
+        (inventory.source, inventory.fence_trial) = (None, None);
+        self.stores.inventories.store(key, inventory).await?;
+        self.stores.live.sources.lock().remove(key);
+        Ok(())
+    }
+}
+
+/// Whether the source's tool has deployed `found`. Any other object that the application names belongs to its cluster.
+fn is_of(source: &Source, found: &DynamicObject) -> bool {
+    source.selects(&json!(found))
+        && source
+            .selector
+            .iter()
+            .all(|(label, value)| found.labels().get(label) == Some(value))
+}
