@@ -171,6 +171,16 @@ async fn a_whole_release_has_100_sound_copies_and_outlasts_its_nodes() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, WordPress, MariaDB, Redis and ipset: `.ci/run applications` runs it"]
+async fn a_team_rehearses_a_failover_and_works_in_the_survivor() -> Result<()> {
+    let by_event = &Box::pin(data::survivor::run()).await?[data::BLOG.name];
+    for event in ["rehearsals", "takeover", "return"] {
+        assert_eq!(by_event[event].lost_writes, 0, "{event}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd, PostgreSQL and unbound: `.ci/run applications` runs it"]
 async fn a_release_with_cloudnative_pg_is_protected_in_place() -> Result<()> {
     let outcomes = Box::pin(data::in_place::run()).await?;

@@ -21,6 +21,7 @@ pub mod snapshots;
 pub mod soak;
 pub mod source;
 mod steps;
+pub mod survivor;
 pub mod training;
 pub mod whole;
 mod writes;

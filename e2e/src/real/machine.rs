@@ -145,6 +145,32 @@ impl Machine {
         Ok(())
     }
 
+    /// Runs a shell script as root on each node, in the node's directory.
+    pub(super) async fn on_each_node(&self, script: &str) -> Result<()> {
+        let run = async |enter: &[&str], directory: &Path, name: &str| {
+            let (directory, name) = (directory.to_string_lossy(), format!("NAME={name}"));
+            let command = ["env", "--chdir", &directory, &name, "sh", "-ec", script];
+            self.on_node(&[enter, &command].concat()).await
+        };
+        run(&[], &self.directory, &self.name).await?;
+        if self.has_two_nodes {
+            let enter = [
+                "nsenter",
+                "--net",
+                "--mount",
+                "--target",
+                &self.second_node()?,
+            ];
+            run(
+                &enter,
+                &self.directory.join("second"),
+                &format!("{}-2", self.name),
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
     /// The process whose child is the second node's PID 1, as the first node numbers it.
     fn second_node(&self) -> Result<String> {
         Ok(fs::read_to_string(self.directory.join("second/pid"))?

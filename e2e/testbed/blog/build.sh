@@ -57,7 +57,7 @@ wordpress_image() {
 }
 
 mariadb_image() {
-  begin mariadb mysql 999 /usr/sbin/mariadbd /usr/bin/{dirname,expr,mariadb,my_print_defaults} /bin/{chmod,mkdir,mv,rm,sed,sync,uname}
+  begin mariadb mysql 999 /usr/sbin/mariadbd /usr/bin/{dirname,expr,mariadb,mariadb-dump,my_print_defaults} /bin/{chmod,mkdir,mv,rm,sed,sync,uname}
   copy mariadb /usr/bin/mariadb-install-db /usr/share/mysql/{charsets,english,*.sql}
   echo '!includedir /etc/mysql/conf.d/' >"$work/mariadb/etc/my.cnf"
   mkdir -p "$work/mariadb/etc/mysql/conf.d"

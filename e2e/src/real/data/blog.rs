@@ -146,7 +146,12 @@ impl Drill {
     }
 
     /// Waits until a condition has this reason and these words in the home, and returns its message.
-    async fn await_reason(&self, condition: &str, reason: &str, words: &str) -> Result<String> {
+    pub(super) async fn await_reason(
+        &self,
+        condition: &str,
+        reason: &str,
+        words: &str,
+    ) -> Result<String> {
         let message = await_condition(
             format!("{condition} has the reason {reason}"),
             2 * SOON,

@@ -20,13 +20,14 @@ use super::{
 };
 use crate::{
     condition::{SOON, await_condition},
+    process::Process,
     real::{RealFleet, install, switch::Family},
     tool::output_of,
     workspace,
 };
 
 /// Two of `WordPress`, `MariaDB`, and three of Redis.
-const PODS: u32 = 6;
+pub(super) const PODS: u32 = 6;
 
 /// The pods of Redis, with their leader first.
 const REDIS: [&str; 3] = ["redis-0", "redis-1", "redis-2"];
@@ -40,13 +41,13 @@ const APPLICATION: &str =
 /// Prints the name of each mover's pod, and the restarts of its container.
 const MOVERS: &str = "kubectl -n shop get pods -l hanse.dev/data -o jsonpath='{range .items[*]}{.metadata.name} {..restartCount},{end}'";
 
-/// Runs the story with so many `copies`. With `goes_on`, it also drains a node, returns to the source, kills a node and leaves Hanse.
-pub async fn run(copies: usize, goes_on: bool) -> Result<Outcomes> {
+/// Starts the clusters, and protects the release. The servers outside the clusters end when they are dropped.
+pub(super) async fn open(name: &str) -> Result<(Drill, (Process, [Process; 2]))> {
     let images = workspace::target_dir().join("testbed/blog");
     script("build.sh", &images).await?;
     let members = [SOURCE, HOME];
-    let fleet = RealFleet::start_with("whole", &members, Family::Ipv4, &members).await?;
-    let _servers = Box::pin(install_with_a_witness(&fleet)).await?;
+    let fleet = RealFleet::start_with(name, &members, Family::Ipv4, &members).await?;
+    let servers = Box::pin(install_with_a_witness(&fleet)).await?;
     fleet
         .import_program("registry.example/redis:7", "/usr/bin/redis-server")
         .await?;
@@ -55,8 +56,14 @@ pub async fn run(copies: usize, goes_on: bool) -> Result<Outcomes> {
         machine.import_image(&images.join("mariadb.tar")).await?;
         machine.shell(NAMESPACE).await?;
     }
-    let mut drill = Drill::new(fleet, &[BLOG], Clients::Outside);
+    let drill = Drill::new(fleet, &[BLOG], Clients::Outside);
     Box::pin(drill.protect_the_release()).await?;
+    Ok((drill, servers))
+}
+
+/// Runs the story with so many `copies`. With `goes_on`, it also drains a node, returns to the source, kills a node and leaves Hanse.
+pub async fn run(copies: usize, goes_on: bool) -> Result<Outcomes> {
+    let (mut drill, _servers) = Box::pin(open("whole")).await?;
     let client = shop::start_client(&drill.fleet, BLOG).await?;
     drill.await_clients(&[CUSTOMER]).await?;
     Box::pin(drill.open_copies(copies)).await?;
@@ -91,8 +98,8 @@ impl Drill {
     async fn protect_the_release(&self) -> Result<()> {
         let root = workspace::root();
         let install = format!(
-            "cp -r '{chart}' blog; cp '{more}/redis.yaml' blog/templates
-            helm install blog ./blog -n shop -f '{more}/values.yaml'
+            "cp -r '{chart}' blog; cp '{more}/redis.yaml' blog/templates; cp '{more}/values.yaml' .
+            helm install blog ./blog -n shop -f values.yaml
             kubectl -n shop rollout status deployment/blog-wordpress statefulset/redis --timeout=3m
             kubectl -n shop get secret blog-passwords -o jsonpath={{.data.wordpress-password}} | base64 -d > {PASSWORD_FILE}",
             chart = root.join("examples/blog").display(),
