@@ -285,6 +285,8 @@ impl Drill {
         };
         for member in [SOURCE, HOME] {
             self.shell(member, "kubectl create namespace notes").await?;
+            let machine = self.fleet.machine(member)?;
+            machine.add_named_volumes("notes", 2).await?;
         }
         self.shell(SOURCE, &pipeline("first")).await?;
         let (read_password, read_title) = (
