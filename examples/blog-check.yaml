@@ -5,6 +5,7 @@ metadata: {name: check}
 spec:
   template:
     spec:
+      restartPolicy: Never
       securityContext: {runAsNonRoot: true, runAsUser: 999, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: check
