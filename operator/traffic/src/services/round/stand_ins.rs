@@ -137,13 +137,15 @@ impl Rounds<'_> {
             return Ok(is_own);
         };
         let mut wanted = objects::stand_in(name, service);
+        let removal = slice.removals.get(&service.workload);
         let Some(live) = live else {
+            // The host deletes the Service of a deleted workload before the table forgets it.
+            if removal.is_some_and(|it| it.deleted) {
+                return Ok(false);
+            }
             return self.create_stand_in(namespace, name, wanted).await;
         };
-        let moves_away = slice
-            .removals
-            .get(&service.workload)
-            .is_some_and(|it| !it.deleted);
+        let moves_away = removal.is_some_and(|it| !it.deleted);
         // The Service of a source has the label alone.
         let was_applied = live.annotations().contains_key(names::WORKLOAD_ANNOTATION);
         let is_left_behind = is_own && was_applied && moves_away && objects::can_stand_in(&live);
