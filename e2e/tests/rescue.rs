@@ -1,7 +1,7 @@
 //! An owner whose only cluster is down manages its workloads from a rescue file and an empty cluster.
 
 use anyhow::{Result, ensure};
-use hanse_crds::Quorum;
+use hanse_crds::{Lease, Quorum};
 use hanse_e2e::{Fleet, Links, MemberPlan, SOON, await_condition, yaml};
 
 const HOME: &str = "lubeck";
@@ -95,6 +95,12 @@ async fn an_owner_without_a_cluster_changes_a_workload_and_accepts_a_loss() -> R
         .await?;
 
     fleet.kill(HOME).await?;
+    await_condition("the owner has no lease", SOON, async || {
+        let lease = fleet.lease(OTHERS[0], HOME).await?;
+        ensure!(lease == Some(Lease::Lost), "{lease:?}");
+        Ok(())
+    })
+    .await?;
     fleet.join(SPARE, &file).await?;
     fleet.hanse(SPARE, &["cordon", SPARE]).await?;
     await_condition("the status names the remedy", 2 * SOON, async || {

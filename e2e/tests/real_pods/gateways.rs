@@ -71,10 +71,7 @@ async fn a_pod_of_another_namespace_is_refused(fleet: &RealFleet) -> Result<()> 
         let log = host
             .shell("kubectl logs -n hanse-system --selector hanse.dev/gateway")
             .await?;
-        ensure!(
-            log.contains(&format!("refused {address}, ")),
-            "{log}"
-        );
+        ensure!(log.contains(&format!("refused {address}, ")), "{log}");
         Ok(())
     })
     .await?;
