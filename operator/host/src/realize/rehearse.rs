@@ -117,6 +117,11 @@ impl Rehearsals<'_> {
         )
         .await;
         for namespace in left.into_iter().flatten() {
+            let id = namespace.labels().get(REHEARSAL_LABEL);
+            // A user may give the label to a namespace of their own, so that a NetworkPolicy admits it.
+            if id.is_none_or(|id| namespace.name_any() != Scene::namespace_of(id)) {
+                continue;
+            }
             _ = optional(
                 self.namespaces()
                     .delete(&namespace.name_any(), &DeleteParams::default()),

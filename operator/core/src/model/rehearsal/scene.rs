@@ -59,10 +59,16 @@ pub struct Scene<'a> {
 }
 
 impl<'a> Scene<'a> {
+    /// The namespace in which the workload with this id is rehearsed.
+    #[must_use]
+    pub fn namespace_of(id: &str) -> String {
+        format!("hanse-rehearsal-{id}")
+    }
+
     /// The rehearsal of `key` in a cluster of its owner.
     #[must_use]
     pub fn new(key: &'a WorkloadKey, operator: &'a FenceImage) -> Self {
-        let namespace = format!("hanse-rehearsal-{}", key.id());
+        let namespace = Self::namespace_of(&key.id());
         Self {
             key,
             operator,
