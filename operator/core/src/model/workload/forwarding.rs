@@ -116,7 +116,8 @@ impl WorkloadSpec {
     }
 
     /// Whether the Service `name` has callers from outside the cluster.
-    pub(crate) fn exposes_service(&self, name: &str) -> bool {
+    #[must_use]
+    pub fn exposes_service(&self, name: &str) -> bool {
         self.manifests.iter().any(|it| exposes(it, name))
     }
 

@@ -89,6 +89,10 @@ impl Rounds<'_> {
                 Addressing::Proxy { service, .. } => service,
                 _ => name,
             };
+            // The host's pods are strangers to a guest, which opens only its published Services to them.
+            if service.workload.owner != self.cluster.owner && !spec.exposes_service(written) {
+                continue;
+            }
             for port in &service.shape.ports {
                 if let Some(forward) = table
                     .forwards
