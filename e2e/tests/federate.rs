@@ -461,6 +461,15 @@ async fn the_mover_follows_the_application_off_a_drained_node() -> Result<()> {
     let get = ["get", "pvc", "-n", "shop", "-o", phases];
     assert_eq!(fleet.kubectl(SOURCE, &get).await?, "Bound Bound");
     fleet.await_ready(SOURCE, "wiki", "shop").await?;
+    let second = fleet
+        .cli(SOURCE, &["federate", "pages", "-n", "shop"])?
+        .output()
+        .await?;
+    let refusal = String::from_utf8(second.stderr)?;
+    ensure!(
+        refusal.contains("workload 'wiki' copies PersistentVolumeClaim"),
+        "{refusal}"
+    );
     fleet.end().await
 }
 

@@ -112,7 +112,8 @@ pub(crate) async fn run(
     for object in &objects {
         streams.explain(&format!("takes {}\n", title(object)))?;
     }
-    let mut refusals = Vec::new();
+    let mut refusals =
+        Vec::from_iter(find::shared_claim(&client, namespace, &federate.name, &objects).await?);
     let mut spec = spec_of(&client, federate, &found.source, &objects).await;
     if let Some(host) = &federate.host {
         match entrance(&objects) {

@@ -144,7 +144,6 @@ impl Setting {
     }
 }
 
-/// EKS Auto Mode also runs this system.
 async fn has_bottlerocket(client: &Client) -> bool {
     let (nodes, some) = (
         Api::<Node>::all(client.clone()),
@@ -155,7 +154,7 @@ async fn has_bottlerocket(client: &Client) -> bool {
         .into_iter()
         .flatten()
         .filter_map(|node| node.status?.node_info);
-    systems.any(|system| system.os_image.contains("Bottlerocket"))
+    systems.any(|system| hanse_core::data::separates_pods(&system.os_image))
 }
 
 /// The whole advice. `written` is the workload's `spec`.

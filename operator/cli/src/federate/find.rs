@@ -3,9 +3,13 @@
 use std::collections::BTreeSet;
 
 use hanse_core::{
+    data::is_mover,
+    rehearsal::Scene,
     source::{Capture, KINDS, OWNED_KINDS, Selection, is_incidental},
     workload::Source,
 };
+use hanse_crds::names::WORKLOAD_NAME_LABEL;
+use k8s_openapi::api::apps::v1::Deployment;
 use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject, ListParams},
@@ -165,6 +169,50 @@ async fn select(
         left_behind,
         tight_budgets,
     })
+}
+
+/// The refusal of a claim among `objects` that a workload other than `name` copies. Two workloads would fail over apart, each with its own copy.
+pub(super) async fn shared_claim(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+    objects: &[Value],
+) -> Result<Option<String>, Failure> {
+    let api = Api::<Deployment>::namespaced(client.clone(), namespace);
+    let others = ListParams::default().labels(&format!(
+        "{WORKLOAD_NAME_LABEL},{WORKLOAD_NAME_LABEL}!={name}"
+    ));
+    let listed = federation::answer(
+        Asked::of("list", "deployments").within(namespace),
+        api.list(&others),
+    )
+    .await?;
+    for mover in listed
+        .iter()
+        .map(|deployment| json!(deployment))
+        .filter(is_mover)
+    {
+        let copied: Vec<_> = Scene::claims_of(&mover).collect();
+        let is_copied = |object: &&Value| {
+            object["kind"] == "PersistentVolumeClaim"
+                && copied
+                    .iter()
+                    .any(|claim| object["metadata"]["name"] == *claim)
+        };
+        if let Some(claim) = objects.iter().find(is_copied) {
+            let other = clean(
+                mover["metadata"]["labels"][WORKLOAD_NAME_LABEL]
+                    .as_str()
+                    .unwrap_or_default(),
+            );
+            return Ok(Some(format!(
+                "workload '{other}' copies {} too, and the pods of one volume have to fail over together: delete that workload, and federate \
+                 both applications as one, with --selector or as the whole namespace",
+                title(claim)
+            )));
+        }
+    }
+    Ok(None)
 }
 
 /// The UIDs of the objects that have made pods or claims in the namespace.

@@ -20,6 +20,7 @@ mod quorum;
 mod routing;
 mod sample;
 mod saved_database;
+mod selinux;
 mod sets;
 mod snapshot;
 #[cfg(test)]
@@ -43,15 +44,17 @@ pub use self::{
     quorum::{LogPosition, Quorum, QuorumOrders},
     sample::{LogSample, Sample},
     saved_database::SavedDatabase,
+    selinux::{separates_pods, share_selinux_level},
     sets::keep_claim_size,
     snapshot::{SNAPSHOT_LABEL, Snapshot},
 };
 pub(crate) use self::{
     decision::Choice,
     guard::Guard,
-    in_place::{make_portable, secrets_of},
+    in_place::{make_portable, pooled_database, secrets_of},
     mover::claim_names,
     quorum::Duty,
+    selinux::share_level_in,
     sets::CLAIM_SIZES_ANNOTATION,
 };
 pub use crate::workload::TEMPLATE_CLAIM_ANNOTATION;

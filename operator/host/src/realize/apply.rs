@@ -109,6 +109,7 @@ impl Host<'_> {
             mut absent,
             done,
             elsewhere,
+            ..
         } = built;
         let inventory = verified.take_inventory();
         let mut round = Round::new(self, &verified, inventory);

@@ -36,6 +36,8 @@ pub(super) struct Built<'a> {
     pub(super) done: BTreeSet<ObjectId>,
     /// The tasks that later stages wait for and this member does not run.
     pub(super) elsewhere: BTreeMap<Stage, Wait>,
+    /// Whether the nodes give each pod `SELinux` categories of its own.
+    pub(super) separates_pods: bool,
 }
 
 /// One object as it is to be applied.
@@ -133,6 +135,7 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
         absent,
         done,
         elsewhere,
+        separates_pods: false,
     }
 }
 

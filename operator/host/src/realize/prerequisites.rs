@@ -1,14 +1,16 @@
-//! Gives a workload's objects this cluster's names for their classes, and looks for the prerequisites of a source's application before
-//! a failover needs them.
+//! Gives a workload's objects this cluster's names for their classes and the `SELinux` level that its nodes need, and looks for the
+//! prerequisites of a source's application before a failover needs them.
 
 use std::{sync::Arc, time::Duration};
 
 use hanse_core::{
+    data::{separates_pods, share_selinux_level},
     source::{Classes, Prerequisite},
     workload::GroupKind,
 };
-use hanse_operator_member::cluster::{CallError, agenda::Next};
-use kube::api::ListParams;
+use hanse_operator_member::cluster::{CallError, agenda::Next, bounded};
+use k8s_openapi::api::core::v1::Node;
+use kube::{Api, api::ListParams};
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::Instant;
@@ -21,10 +23,16 @@ const SEARCH_EVERY: Duration = Duration::from_secs(30);
 /// The same while a user waits for the effect of a remedy.
 const SEARCH_AGAIN: Duration = Duration::from_secs(5);
 
+/// A cluster seldom gets nodes with another operating system.
+const SAMPLE_NODES_EVERY: Duration = Duration::from_mins(10);
+const SAMPLED_NODES: u32 = 100;
+
 pub(super) struct Prerequisites<'a> {
     pub(super) stores: &'a Stores<'a>,
     /// The classes, and when they were listed. `None` inside if the operator may not list them.
     pub(super) classes: Mutex<Option<(Instant, Option<Arc<Classes>>)>>,
+    /// Whether a node has been seen to separate pods by `SELinux` categories, and when the nodes were listed.
+    pub(super) nodes: Mutex<Option<(Instant, bool)>>,
 }
 
 /// The result for one round.
@@ -49,6 +57,12 @@ impl Checked {
 
 impl Prerequisites<'_> {
     pub(super) async fn check(&self, built: &mut Built<'_>) -> Result<Checked, CallError> {
+        if built.verified.spec().copies_volumes() && self.has_separating_nodes().await? {
+            built.separates_pods = true;
+            for wanted in &mut built.objects {
+                share_selinux_level(&mut wanted.object, built.verified.key());
+            }
+        }
         let (verified, key) = (&built.verified, built.verified.key());
         let needed = verified.spec().prerequisites();
         if needed.is_empty() || verified.spec().has_source_in(&self.stores.cluster.member) {
@@ -144,6 +158,28 @@ impl Prerequisites<'_> {
             lacks_storage,
             words: (!missing.is_empty()).then(|| missing.join("; ")),
         }
+    }
+
+    /// The answer never returns to `false`, because each change restarts pods.
+    async fn has_separating_nodes(&self) -> Result<bool, CallError> {
+        let known = *self.nodes.lock();
+        if let Some((listed, separates)) = known
+            && (separates || listed.elapsed() < SAMPLE_NODES_EVERY)
+        {
+            return Ok(separates);
+        }
+        let (api, some) = (
+            Api::<Node>::all(self.stores.client.clone()),
+            ListParams::default().limit(SAMPLED_NODES),
+        );
+        let nodes = match bounded(api.list(&some)).await {
+            Err(error) if error.is_transient() && known.is_none() => return Err(error),
+            listed => listed.map(|list| list.items).unwrap_or_default(),
+        };
+        let mut systems = nodes.into_iter().filter_map(|node| node.status?.node_info);
+        let separates = systems.any(|system| separates_pods(&system.os_image));
+        *self.nodes.lock() = Some((Instant::now(), separates));
+        Ok(separates)
     }
 
     async fn classes(&self) -> Result<Option<Arc<Classes>>, CallError> {

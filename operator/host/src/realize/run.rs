@@ -123,6 +123,7 @@ async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &Cancellat
             http: OnceLock::new(),
         },
         prerequisites: &Prerequisites {
+            nodes: Mutex::default(),
             stores,
             classes: Mutex::default(),
         },

@@ -94,9 +94,10 @@ fn observed_of(built: &Built<'_>) -> Observed {
         .iter()
         .filter(|manifest| !PASSIVE_KINDS.contains(&manifest.kind.as_str()));
     Observed {
-        admission: verified
-            .fence()
-            .map(|fence| Admission::new(verified.key(), spec, fence.image, fence.key)),
+        admission: verified.fence().map(|fence| {
+            Admission::new(verified.key(), spec, fence.image, fence.key)
+                .on_nodes(built.separates_pods)
+        }),
         database: database::setup(built),
         objects: active
             .map(|manifest| {

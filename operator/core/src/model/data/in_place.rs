@@ -17,6 +17,7 @@ use super::{
 use crate::{
     id::WorkloadKey,
     model::fields::{items, text},
+    workload::GroupKind,
 };
 
 /// Annotation on a `Cluster`: its [`DatabaseSetup`]. Only the webhook writes it.
@@ -170,6 +171,14 @@ pub(crate) fn make_portable(cluster: &mut Value) {
         object_at(&mut patch, &["metadata", "annotations"])[name] = Value::Null;
     }
     json_patch::merge(cluster, &patch);
+}
+
+/// The name of the `Cluster` behind a `Pooler`; `None` for an object of any other kind.
+pub(crate) fn pooled_database(object: &Value) -> Option<&str> {
+    let is_pooler = GroupKind::of(object).is("postgresql.cnpg.io", "Pooler");
+    object["spec"]["cluster"]["name"]
+        .as_str()
+        .filter(|_| is_pooler)
 }
 
 /// The Secrets that are to be the same in each member: the logins and the CA that `CloudNativePG` generates, and the Secrets that `cluster`

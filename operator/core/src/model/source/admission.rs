@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{Hold, selection::claims_of_set};
 use crate::{
-    data::{DATA_LABEL, Guard},
+    data::{DATA_LABEL, Guard, share_level_in},
     id::{PublicKey, WorkloadKey},
     model::fields::{items, text},
     workload::{FenceImage, GroupKind, WorkloadSpec, add_fences, is_fence},
@@ -28,6 +28,9 @@ pub struct Admission {
     /// The longest grace period of a fence, in seconds.
     grace: u32,
     guards: Vec<Guard>,
+    /// Whether a pod with a guard gets the `SELinux` level of its mover.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    shares_level: bool,
 }
 
 impl Admission {
@@ -46,7 +49,15 @@ impl Admission {
             member,
             grace: spec.grace_seconds(),
             guards: Guard::all(spec, key, &fence.image),
+            shares_level: false,
         }
+    }
+
+    /// The same in a cluster whose nodes may separate pods by `SELinux` categories.
+    #[must_use]
+    pub fn on_nodes(mut self, separates_pods: bool) -> Self {
+        self.shares_level = separates_pods;
+        self
     }
 
     /// Whether the webhook changes a new pod. Until `is_required`, it changes only the pods of [`Self::test_pod`].
@@ -63,6 +74,9 @@ impl Admission {
         let guard = self.guard_for(pod);
         if let Some(guard) = guard {
             guard.add_to_pod(pod);
+        }
+        if self.shares_level {
+            share_level_in(pod, &self.workload);
         }
         let own_grace = pod["spec"]["terminationGracePeriodSeconds"].as_u64();
         let grace = own_grace

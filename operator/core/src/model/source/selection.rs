@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{REQUIRES_ANNOTATION, portable::manifest_of};
 use crate::{
     capacity::thousandths,
-    data::{CLAIM_SIZES_ANNOTATION, secrets_of},
+    data::{CLAIM_SIZES_ANNOTATION, pooled_database, secrets_of},
     exported::{claim_stems, is_claim_of, maker},
     health::{self, Health},
     isolation::APPLIER,
@@ -207,12 +207,14 @@ impl Selection {
     }
 
     /// Takes out the custom objects among the `owners` of [`OWNED_KINDS`], by UID, and returns them. Hanse can neither stop their pods
-    /// nor copy their claims.
+    /// nor copy their claims. A `Pooler` of the database has no data, and runs in each member beside that member's instances.
     pub fn leave_owners_behind(&mut self, owners: &BTreeSet<String>) -> Vec<Value> {
         let is_left = |object: &mut Value| {
             GroupKind::of(object).is_custom()
                 && owners.contains(text(object, "/metadata/uid"))
-                && self.database != Some(id_of(object))
+                && self.database.as_ref().is_none_or(|database| {
+                    *database != id_of(object) && pooled_database(object) != Some(&database.name)
+                })
         };
         self.objects.extract_if(.., is_left).collect()
     }

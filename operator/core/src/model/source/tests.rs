@@ -201,3 +201,27 @@ fn a_pod_gets_one_fence_and_one_guard_however_often_the_webhook_is_called() {
         "an upgrade of Hanse would restart the pod"
     );
 }
+
+#[test]
+fn only_the_pooler_of_the_copied_database_comes_along() {
+    let mut selection = Selection::default();
+    for (kind, name, cluster) in [
+        ("Cluster", "orders", ""),
+        ("Pooler", "own", "orders"),
+        ("Pooler", "foreign", "stock"),
+    ] {
+        selection.add(live(
+            "postgresql.cnpg.io/v1",
+            kind,
+            name,
+            &json!({"cluster": {"name": cluster}}),
+        ));
+    }
+    selection.take_database(&[]);
+    let left = selection.leave_owners_behind(&["1-2".to_owned()].into());
+    let names: Vec<_> = left
+        .iter()
+        .map(|object| &object["metadata"]["name"])
+        .collect();
+    assert_eq!(names, ["foreign"]);
+}

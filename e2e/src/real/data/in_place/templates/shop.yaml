@@ -79,3 +79,12 @@ spec:
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts: [{name: ca, mountPath: /ca}]
       volumes: [{name: ca, secret: {secretName: orders-ca, items: [{key: ca.crt, path: ca.crt}]}}]
+---
+# The testbed has no image of PgBouncer. Its Deployment and its Service exist without a pod too.
+apiVersion: postgresql.cnpg.io/v1
+kind: Pooler
+metadata: {name: orders-pooled}
+spec:
+  cluster: {name: orders}
+  instances: 0
+  pgbouncer: {poolMode: transaction}

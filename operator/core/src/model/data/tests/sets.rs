@@ -141,3 +141,23 @@ fn a_copy_is_as_old_as_its_oldest_set_and_absent_without_any_set() {
     assert_eq!(aged(Some(3)).with_set(aged(Some(9))), aged(Some(9)));
     assert_eq!(aged(Some(3)).with_set(aged(None)), aged(None));
 }
+
+#[test]
+fn a_mover_and_its_pods_get_one_selinux_level_unless_they_name_a_level() {
+    let key = "acme/shop/web".parse().unwrap();
+    let level_of = |mut object: Value| {
+        share_selinux_level(&mut object, &key);
+        object["spec"]["template"]["spec"]["securityContext"]["seLinuxOptions"]["level"].take()
+    };
+    let mut pods = deployment("web", 1, &["pages"]);
+    assert_eq!(level_of(pods.clone()), Value::Null);
+    pods["spec"]["template"]["metadata"]["labels"][DATA_NODE_LABEL] = json!("id");
+    let level = level_of(pods.clone());
+    assert!(level.as_str().unwrap().starts_with("s0:c"));
+    for mover in movers(&release(2, &web("ReadWriteOnce")), Role::Primary) {
+        assert_eq!(level_of(mover), level);
+    }
+    pods["spec"]["template"]["spec"]["securityContext"] =
+        json!({"seLinuxOptions": {"level": "s0:c1,c2"}});
+    assert_eq!(level_of(pods), "s0:c1,c2");
+}
