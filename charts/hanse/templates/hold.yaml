@@ -58,7 +58,7 @@ spec:
     # Without the webhook, an upgrade replaces each of these fields that its chart has.
     - name: hasAdditions
       expression: >-
-        'hanse.dev/database' in variables.annotations && variables.annotations[?'cnpg.io/podPatch'].orValue('').contains('hanse-fence') &&
+        variables.annotations[?'cnpg.io/podPatch'].orValue('').contains('hanse-fence') &&
         dyn(object.spec).?replica.?source.orValue('') == 'hanse-source' &&
         dyn(object.spec).?managed.?roles.orValue([]).exists(role, role.name == 'hanse_replica') &&
         dyn(object.spec).?postgresql.?pg_hba.orValue([]).exists(rule, rule.contains(' hanse_replica ')) &&

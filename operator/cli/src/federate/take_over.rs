@@ -137,17 +137,13 @@ async fn await_restart(
 
 fn obstacle(workload: &Workload, here: &str) -> Option<String> {
     let (hosts, standbys) = (&workload.status.placements, &workload.status.standbys);
-    if hosts.iter().all(|row| row.member != here) && standbys.iter().all(|row| row.member != here) {
-        return Some(format!(
+    let is_stranger =
+        hosts.iter().all(|row| row.member != here) && standbys.iter().all(|row| row.member != here);
+    is_stranger.then(|| {
+        format!(
             "{here} is neither a host nor a follower of it: run the command in a cluster that is"
-        ));
-    }
-    let has_database = workload
-        .spec
-        .data
-        .as_ref()
-        .is_some_and(|data| data.driver == hanse_crds::DataDriver::CloudNativePG);
-    has_database.then(|| "the source of a CloudNativePG database cannot move: change its manifests with `kubectl edit fwl`".to_owned())
+        )
+    })
 }
 
 /// Moves the preference that `federate` has written for the former source.

@@ -341,6 +341,8 @@ impl Sources<'_> {
                         fences::require(&holder, prepared.fencing.as_ref(), true).await?;
                 }
                 if findings.unprepared.is_none() {
+                    // The handover takes Hanse's fields out of a `Cluster`, so the webhook has to renew them already.
+                    self.set_up_database(key, &prepared.observed, true).await?;
                     Box::pin(self.hand_over(key, handover)).await?;
                 }
                 Ok(None)

@@ -45,7 +45,7 @@ impl State {
         if let Some((old, new)) = existing.spec.source.as_ref().zip(spec.source.as_ref())
             && (old.takeovers != new.takeovers && keeps_data)
         {
-            return self.check_takeover((key, home), spec, old, new);
+            return self.check_takeover((key, home), old, new);
         }
         let is_allowed = match (&before, &wanted) {
             (None, None) => true,
@@ -65,7 +65,6 @@ impl State {
     fn check_takeover(
         &self,
         (key, home): (&WorkloadKey, &MemberName),
-        spec: &WorkloadSpec,
         old: &Source,
         new: &Source,
     ) -> Result<(), Rejection> {
@@ -84,8 +83,6 @@ impl State {
         } else if self.placements.get(key, home).is_none() && self.prepared.get(key, home).is_none()
         {
             format!("{home} is neither a host nor a follower of the workload")
-        } else if spec.has_database() {
-            "the source of a CloudNativePG database cannot move: edit the workload's manifests instead".to_owned()
         } else {
             return Ok(());
         };

@@ -27,6 +27,9 @@ const SETUP_ANNOTATION: &str = "hanse.dev/database";
 /// denies a write that still has it. So no other write changes the role, which `CloudNativePG` refuses during a demotion.
 const REQUEST_ANNOTATION: &str = "hanse.dev/database-request";
 
+/// The request of a former source, which applies the additions itself from then on.
+const RELEASE: &str = "release";
+
 /// Annotation on a `Cluster`: the epoch of the last order for which its instances were deleted.
 pub const CLONED_ANNOTATION: &str = "hanse.dev/cloned";
 
@@ -79,6 +82,19 @@ impl DatabaseSetup {
         json!({"metadata": {"annotations": {REQUEST_ANNOTATION: json!(setup).to_string()}}})
     }
 
+    /// The merge patch that leaves the additions in a `Cluster`, and has the webhook renew them no more.
+    #[must_use]
+    pub fn release() -> Value {
+        json!({"metadata": {"annotations": {REQUEST_ANNOTATION: RELEASE}}})
+    }
+
+    /// The additions that only some roles have, as `fieldsV1`. The webhook's fields have no manager, so no apply would remove them.
+    #[must_use]
+    pub fn fields_of_roles() -> Value {
+        let settings = json!({"f:parameters": {format!("f:{CLOSED}"): {}, "f:archive_mode": {}}, "f:synchronous": {}});
+        json!({"f:spec": {"f:bootstrap": {"f:initdb": {}, "f:pg_basebackup": {}}, "f:postgresql": settings}})
+    }
+
     /// The merge patch that makes `cluster` plain without the webhook. Hanse then manages the lists that it has changed.
     #[must_use]
     pub fn removal(&self, cluster: &Value) -> Value {
@@ -123,6 +139,14 @@ pub fn admitted_database(
     wanted: Option<DatabaseSetup>,
     now: i64,
 ) -> Option<Value> {
+    if annotation(new, REQUEST_ANNOTATION) == Some(RELEASE) {
+        let mut cluster = new.clone();
+        json_patch::merge(
+            &mut cluster,
+            &json!({"metadata": {"annotations": {SETUP_ANNOTATION: null, REQUEST_ANNOTATION: null}}}),
+        );
+        return Some(cluster);
+    }
     let before = wanted.or_else(|| DatabaseSetup::of(old));
     let setup = match annotation(new, REQUEST_ANNOTATION) {
         Some(request) => serde_json::from_str(request).ok()?,

@@ -57,6 +57,21 @@ impl Sources<'_> {
         self.stores.objects.merge(id, "v1", &request).await
     }
 
+    /// Takes a former source's `Cluster` from the webhook, which would renew the role that it had last.
+    pub(super) async fn release_database(&self, observed: &Observed) -> Result<(), CallError> {
+        let Some((id, _)) = &observed.database else {
+            return Ok(());
+        };
+        let live = self.live_database(id).await?;
+        if live.is_some_and(|cluster| DatabaseSetup::of(&cluster).is_some()) {
+            self.stores
+                .objects
+                .merge(id, "v1", &DatabaseSetup::release())
+                .await?;
+        }
+        Ok(())
+    }
+
     /// The wait for an instance of the database that has no fence yet, in words.
     pub(super) async fn unfenced_instance(
         &self,

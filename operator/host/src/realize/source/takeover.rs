@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hanse_core::{
     command::Command,
+    data::DatabaseSetup,
     id::WorkloadKey,
     rollout::Steering,
     source::helm::{OF_HANSE, OF_HELM},
@@ -78,8 +79,11 @@ fn claim_templates(object: &Value) -> Vec<&Value> {
 }
 
 /// The managed fields of `object` with the fields of its deployers as Hanse's, so that Hanse's next apply removes the fields that it lacks.
-fn as_applied_by_hanse(object: &DynamicObject, api_version: &str) -> Vec<Value> {
+fn as_applied_by_hanse(id: &ObjectId, object: &DynamicObject, api_version: &str) -> Vec<Value> {
     let (mut fields, mut entries) = (json!({}), Vec::new());
+    if id.group_kind().is_database() {
+        fields = DatabaseSetup::fields_of_roles();
+    }
     for entry in object.managed_fields() {
         let manager = entry.manager.as_deref().unwrap_or_default();
         let is_deployer = manager == names::FIELD_MANAGER
@@ -302,6 +306,7 @@ impl Sources<'_> {
         };
         self.relabel_records(key, source, (OF_HELM, OF_HANSE))
             .await?;
+        self.release_database(observed).await?;
         let manifests = verified.spec().manifests.iter().map(|manifest| {
             (
                 ObjectId::of(manifest, &observed.namespace),
@@ -323,7 +328,7 @@ impl Sources<'_> {
                     .as_ref()
                     .map_or("v1", |types| &types.api_version);
                 let metadata = json!({
-                    "resourceVersion": found.resource_version(), "managedFields": as_applied_by_hanse(&found, api_version),
+                    "resourceVersion": found.resource_version(), "managedFields": as_applied_by_hanse(id, &found, api_version),
                     "labels": marks.labels, "annotations": std::collections::BTreeMap::from(marks.annotations),
                 });
                 objects

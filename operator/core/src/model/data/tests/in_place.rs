@@ -121,3 +121,19 @@ fn the_claims_beside_a_database_get_movers_from_level_5_on() {
         .collect();
     assert_eq!(ports, [5432, 7446]);
 }
+
+#[test]
+fn a_released_database_keeps_its_role_until_its_host_applies_another_role() {
+    let primary = ask(&written("reader"), Some(&setup(Role::Primary)));
+    let mut request = primary.clone();
+    json_patch::merge(&mut request, &DatabaseSetup::release());
+    let released = admitted_database(&request, &primary, None, 0).unwrap();
+    assert_eq!(
+        (&released["spec"], DatabaseSetup::of(&released)),
+        (&primary["spec"], None)
+    );
+    assert_eq!(
+        admitted_database(&written("reader"), &released, None, 0),
+        None
+    );
+}
