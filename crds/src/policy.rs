@@ -361,6 +361,6 @@ pub enum Visibility {
     Pods,
     /// Logs, pods and Events.
     Logs,
-    /// Also `kubectl hanse exec` and `port-forward`, with the chart value `rbac.exec`.
+    /// Also rehearsals and, with the chart value `rbac.exec`, `kubectl hanse exec` and `port-forward`.
     Exec,
 }

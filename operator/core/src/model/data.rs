@@ -49,10 +49,13 @@ pub use self::{
     snapshot::{SNAPSHOT_LABEL, Snapshot},
 };
 pub(crate) use self::{
+    cloudnative_pg::SKIP_ARCHIVING,
     decision::Choice,
     guard::Guard,
     in_place::{make_portable, pooled_database, secrets_of},
     mover::claim_names,
+    plain::clone_of,
+    pod_patch::POD_PATCH,
     quorum::Duty,
     selinux::share_level_in,
     sets::CLAIM_SIZES_ANNOTATION,

@@ -1,5 +1,6 @@
 //! A rehearsal starts the newest copy of a workload in an isolated namespace of a follower, beside production. [`Scene`] makes its objects.
 
+mod database;
 mod scene;
 #[cfg(test)]
 mod tests;

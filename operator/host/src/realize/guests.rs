@@ -5,7 +5,7 @@
 
 pub(super) mod admission;
 pub(super) mod evict;
-mod limits;
+pub(super) mod limits;
 pub(super) mod namespace;
 mod notice;
 

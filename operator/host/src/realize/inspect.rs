@@ -174,8 +174,8 @@ impl Inspector<'_> {
         let needed = match request.query {
             Query::Pods | Query::Events => Visibility::Pods,
             Query::Logs(_) => Visibility::Logs,
-            Query::Connect { .. } => Visibility::Exec,
-            Query::Rehearse { .. } | Query::Records | Query::Record(_) => {
+            Query::Connect { .. } | Query::Rehearse { .. } => Visibility::Exec,
+            Query::Records | Query::Record(_) => {
                 return Err(Denial::Refused(
                     "only a cluster of the workload's owner does this".into(),
                 ));

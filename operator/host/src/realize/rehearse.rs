@@ -1,5 +1,6 @@
-//! Runs the rehearsals that this cluster's owner asks for. A rehearsal lives in this process alone, and only while the plugin asks about it.
+//! Runs the rehearsals that the owners of workloads ask for. A rehearsal lives in this process alone, and only while the plugin asks about it.
 
+mod cast;
 mod steps;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -25,7 +26,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use self::steps::Run;
+use self::{cast::Cast, steps::Run};
 use super::{inputs::Inputs, stores::Stores};
 
 /// The rehearsals at once, each with a second copy of an application.
@@ -77,10 +78,13 @@ impl Rehearsals<'_> {
         entries.retain(|_, entry| {
             entry.progress.verdict.is_none() || entry.asked.elapsed() < ABANDONED_AFTER
         });
-        let running = entries
-            .values()
-            .filter(|entry| entry.progress.verdict.is_none())
-            .count();
+        let running: Vec<_> = entries
+            .iter()
+            .filter(|(_, entry)| entry.progress.verdict.is_none())
+            .map(|(key, _)| key.owner.clone())
+            .collect();
+        // Each rehearsal of a guest has the quota of the guest's namespace once more.
+        let has_turn = key.owner == self.stores.cluster.owner || !running.contains(&key.owner);
         match (entries.get_mut(key), plan) {
             (Some(entry), _) if entry.id == id => {
                 entry.asked = Instant::now();
@@ -92,8 +96,8 @@ impl Rehearsals<'_> {
             (_, None) => Err(Denial::Refused(
                 "its operator has restarted, which has ended the rehearsal".into(),
             )),
-            (_, Some(_)) if running >= AT_ONCE => Err(Denial::Refused(format!(
-                "{AT_ONCE} rehearsals run there: wait for their end"
+            (_, Some(_)) if running.len() >= AT_ONCE || !has_turn => Err(Denial::Refused(format!(
+                "it runs {AT_ONCE} rehearsals at most, and one for each guest: wait for their end"
             ))),
             (_, Some(plan)) => {
                 let entry = Entry {
@@ -117,9 +121,7 @@ impl Rehearsals<'_> {
         )
         .await;
         for namespace in left.into_iter().flatten() {
-            let id = namespace.labels().get(REHEARSAL_LABEL);
-            // A user may give the label to a namespace of their own, so that a NetworkPolicy admits it.
-            if id.is_none_or(|id| namespace.name_any() != Scene::namespace_of(id)) {
+            if !Scene::is_namespace(&namespace.name_any(), namespace.labels()) {
                 continue;
             }
             _ = optional(
@@ -153,26 +155,31 @@ impl Rehearsals<'_> {
                 "its operator has no image configured (--fence-image and --fence-ask)".into(),
             );
         };
-        let scene = Scene::new(key, operator);
-        if let Err(error) = self.remove(&scene.namespace).await {
+        let namespace = Scene::namespace_of(&key.id());
+        if let Err(error) = self.remove(&namespace).await {
             return Verdict::Inconclusive(format!("cannot remove the last rehearsal: {error}"));
         }
+        let cast = match Box::pin(Cast::of(self, key, operator, plan.check.as_deref())).await {
+            Ok(cast) => cast,
+            Err(cause) => return Verdict::Inconclusive(cause),
+        };
         let run = Run {
             rehearsals: self,
             key,
-            scene: &scene,
+            cast: &cast,
+            scene: &cast.scene,
             began: Instant::now(),
         };
         let within = Duration::from_secs(plan.timeout_seconds.min(MAX_DRILL_SECONDS).into());
         let verdict = tokio::select! {
-            verdict = run.all(plan.check.as_deref(), within) => verdict,
+            verdict = run.all(within) => verdict,
             cause = self.interruption(key) => Verdict::Inconclusive(cause.to_owned()),
         };
         self.note(key, |progress| {
-            progress.step = format!("the removal of namespace {}", scene.namespace);
+            progress.step = format!("the removal of namespace {namespace}");
         });
-        if let Err(error) = self.remove(&scene.namespace).await {
-            warn!(namespace = scene.namespace, %error, "cannot remove a rehearsal; the next rehearsal tries again");
+        if let Err(error) = self.remove(&namespace).await {
+            warn!(namespace, %error, "cannot remove a rehearsal; the next rehearsal tries again");
         }
         verdict
     }
@@ -209,7 +216,7 @@ impl Rehearsals<'_> {
         let api = self.namespaces();
         let removal = async {
             while let Some(found) = optional(api.get_metadata(name)).await? {
-                if !found.labels().contains_key(REHEARSAL_LABEL) {
+                if !Scene::is_namespace(name, found.labels()) {
                     return Err(CallError::Refused {
                         code: 409,
                         message: format!("namespace '{name}' belongs to no rehearsal"),

@@ -47,7 +47,7 @@ pub(super) static DRIVER: Driver = Driver {
     consistency: "Transactional",
 };
 
-pub(super) const SKIP_ARCHIVING: &str = "cnpg.io/skipWalArchiving";
+pub(crate) const SKIP_ARCHIVING: &str = "cnpg.io/skipWalArchiving";
 
 /// The user of the official images.
 pub(super) const POSTGRES_USER: u64 = 26;
@@ -216,7 +216,7 @@ pub(super) fn set_up(cluster: &mut Value, setup: &Setup) {
     prepend(
         spec,
         "externalClusters",
-        external_cluster(FIRST_COPY, &host, setup),
+        external_cluster(FIRST_COPY, &host, &setup.workload),
     );
     prepend(spec, "externalClusters", source(&host, setup));
     let is_monitored = !spec["monitoring"].is_null();
@@ -287,7 +287,7 @@ fn obey_quorum(spec: &mut Value, quorum: &QuorumOrders) {
 
 /// Only a handover streams from a replica. Otherwise a former primary could reach itself through the Service, and seem current for ever.
 fn source(host: &str, setup: &Setup) -> Value {
-    let mut source = external_cluster(SOURCE, host, setup);
+    let mut source = external_cluster(SOURCE, host, &setup.workload);
     source["connectionParameters"]["target_session_attrs"] = match setup.role {
         Role::Follower { handover: Some(_) } => json!("any"),
         _ => json!("primary"),
@@ -295,15 +295,15 @@ fn source(host: &str, setup: &Setup) -> Value {
     source
 }
 
-fn external_cluster(name: &str, host: &str, setup: &Setup) -> Value {
+pub(super) fn external_cluster(name: &str, host: &str, workload: &WorkloadKey) -> Value {
     json!({
-        "name": name, "password": {"name": object_name(&setup.workload), "key": "password"},
+        "name": name, "password": {"name": object_name(workload), "key": "password"},
         "connectionParameters": {"host": host, "user": DRIVER.user, "dbname": "postgres", "sslmode": "require", "connect_timeout": "3"},
     })
 }
 
 /// A follower's `bootstrap`, with the application's database and login of the author's.
-fn first_copy(written: &Value) -> Value {
+pub(super) fn first_copy(written: &Value) -> Value {
     let mut copy = json!({"source": FIRST_COPY});
     let method = written.as_object().and_then(|it| it.values().next());
     for field in ["database", "owner", "secret"] {

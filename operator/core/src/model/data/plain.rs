@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    cloudnative_pg::{DRIVER, FIRST_COPY, SKIP_ARCHIVING, SOURCE},
+    cloudnative_pg::{DRIVER, FIRST_COPY, SKIP_ARCHIVING, SOURCE, external_cluster, first_copy},
     driver::{DATA_LABEL, object_name},
     mover::{DATA_NODE_LABEL, PREFERRED, REQUIRED, beside},
     pod_patch::{self, POD_PATCH},
@@ -126,4 +126,16 @@ fn plain_settings(settings: &Value) -> Value {
         patch["synchronous"] = Value::Null;
     }
     patch
+}
+
+/// The `spec` of a `Cluster` without the driver's additions that begins as a replica of the `follower` at `host`.
+pub(crate) fn clone_of(follower: &Value, host: &str, workload: &WorkloadKey) -> Value {
+    let mut cluster = follower.clone();
+    json_patch::merge(&mut cluster, &database_patch(follower, workload));
+    let mut spec = cluster["spec"].take();
+    spec["bootstrap"] = first_copy(&follower["spec"]["bootstrap"]);
+    spec["externalClusters"] = json!([external_cluster(FIRST_COPY, host, workload)]);
+    // The backup of a replica never leaves its recovery by itself.
+    spec["replica"] = json!({"enabled": true, "source": FIRST_COPY});
+    spec
 }

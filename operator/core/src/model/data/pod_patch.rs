@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::driver::object_at;
 use crate::workload::{is_fence, stands_in_for};
 
-pub(super) const POD_PATCH: &str = "cnpg.io/podPatch";
+pub(crate) const POD_PATCH: &str = "cnpg.io/podPatch";
 
 /// A database that is unready for longer may be so because of its fence. Each change of its role makes it unready for a moment.
 const UNREADY_SECONDS: i64 = 300;

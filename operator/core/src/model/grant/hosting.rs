@@ -41,7 +41,7 @@ pub enum Visibility {
     /// Also its logs.
     #[default]
     Logs,
-    /// Also a shell in its pods, and their ports.
+    /// Also a shell in its pods, their ports, and rehearsals.
     Exec,
 }
 

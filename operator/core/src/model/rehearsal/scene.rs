@@ -1,5 +1,7 @@
 //! The objects of a rehearsal. Its pods have production's passwords, so nothing here may lead out of the namespace.
 
+use std::collections::BTreeMap;
+
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde_json::{Map, Value, json};
 
@@ -21,6 +23,8 @@ pub const CHECK_JOB: &str = "hanse-check";
 
 /// The label of the pods that restore the volumes, which alone may reach the follower's movers.
 const RESTORE_LABEL: &str = "hanse.dev/restore";
+
+const API_SERVER: &str = "kubernetes.default.svc:443";
 
 /// The port at which a follower's mover lends its copy.
 const LOAN_PORT: u16 = 7446;
@@ -52,8 +56,10 @@ const PRIVATE_VOLUMES: [&str; 9] = [
 
 /// The rehearsal of one workload in one member.
 pub struct Scene<'a> {
-    key: &'a WorkloadKey,
+    pub(super) key: &'a WorkloadKey,
     operator: &'a FenceImage,
+    /// The namespace of the follower's objects.
+    pub production: String,
     /// The namespace of the rehearsal.
     pub namespace: String,
 }
@@ -65,25 +71,36 @@ impl<'a> Scene<'a> {
         format!("hanse-rehearsal-{id}")
     }
 
-    /// The rehearsal of `key` in a cluster of its owner.
+    /// Whether a rehearsal has made this namespace. A user may give the label to another namespace, so that a `NetworkPolicy` admits it.
     #[must_use]
-    pub fn new(key: &'a WorkloadKey, operator: &'a FenceImage) -> Self {
+    pub fn is_namespace(name: &str, labels: &BTreeMap<String, String>) -> bool {
+        labels
+            .get(REHEARSAL_LABEL)
+            .is_some_and(|id| name == Self::namespace_of(id))
+    }
+
+    /// The rehearsal of `key` in a cluster that has its objects in the namespace `production`.
+    #[must_use]
+    pub fn new(key: &'a WorkloadKey, operator: &'a FenceImage, production: String) -> Self {
         let namespace = Self::namespace_of(&key.id());
         Self {
             key,
             operator,
+            production,
             namespace,
         }
     }
 
-    /// The Namespace, with the pod security of the Namespace `production`.
+    /// The Namespace, with the pod security of the Namespace `production`, and with its mark as the namespace of a guest.
     #[must_use]
     pub fn namespace_object(&self, production: &Value) -> Value {
         let mut labels = production["metadata"]["labels"]
             .as_object()
             .cloned()
             .unwrap_or_default();
-        labels.retain(|label, _| label.starts_with(POD_SECURITY_PREFIX));
+        labels.retain(|label, _| {
+            label.starts_with(POD_SECURITY_PREFIX) || label == "hanse.dev/guest"
+        });
         labels.insert(REHEARSAL_LABEL.to_owned(), json!(self.key.id()));
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace, "labels": labels}})
     }
@@ -91,13 +108,9 @@ impl<'a> Scene<'a> {
     /// The `NetworkPolicies`. The workload's own policies are left out, because the permissions of all policies add up.
     #[must_use]
     pub fn policies(&self) -> [Value; 2] {
-        let policy = |name: &str, spec: Value| json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name}, "spec": spec});
         let [dns, unprivileged_dns] = dns_rules();
         let own = json!([{"podSelector": {}}]);
-        let movers = json!({
-            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": self.key.namespace}},
-            "podSelector": {"matchLabels": {crate::data::DATA_LABEL: self.key.id()}},
-        });
+        let movers = self.follower_pods(&json!({crate::data::DATA_LABEL: self.key.id()}));
         let isolated = json!({
             "podSelector": {}, "policyTypes": ["Ingress", "Egress"], "ingress": [{"from": own}], "egress": [{"to": own}, dns, unprivileged_dns],
         });
@@ -106,20 +119,26 @@ impl<'a> Scene<'a> {
             "egress": [{"to": [movers], "ports": [{"port": LOAN_PORT}]}],
         });
         [
-            policy("hanse-isolation", isolated),
-            policy("hanse-restore", restoring),
+            policy("hanse-isolation", &isolated),
+            policy("hanse-restore", &restoring),
         ]
     }
 
-    /// The container that ends once its pod reaches neither the operator nor the API server.
-    fn probe(&self) -> Value {
+    /// The peer of a `NetworkPolicy` for the follower's pods with `labels`.
+    pub(super) fn follower_pods(&self, labels: &Value) -> Value {
+        json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": self.production}}, "podSelector": {"matchLabels": labels}})
+    }
+
+    /// The container that ends once its pod reaches neither the operator nor any of the `other` addresses.
+    pub(super) fn probe(&self, other: &[&str]) -> Value {
         let operator = self.operator.ask.split(',').next().unwrap_or_default();
+        let arguments = [&["await-isolation", operator], other].concat();
         let security = json!({
             "runAsNonRoot": true, "runAsUser": 65532, "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
             "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
         });
         json!({
-            "name": PROBE_JOB, "image": self.operator.image, "args": ["await-isolation", operator, "kubernetes.default.svc:443"],
+            "name": PROBE_JOB, "image": self.operator.image, "args": arguments,
             "securityContext": security, "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"memory": "64Mi"}},
         })
     }
@@ -129,7 +148,7 @@ impl<'a> Scene<'a> {
     pub fn probe_job(&self) -> Value {
         job(
             PROBE_JOB,
-            &json!({"spec": {"containers": [self.probe()], "automountServiceAccountToken": false}}),
+            &json!({"spec": {"containers": [self.probe(&[API_SERVER])], "automountServiceAccountToken": false}}),
         )
     }
 
@@ -187,7 +206,7 @@ impl<'a> Scene<'a> {
 
     /// The application's objects in `spec`, which has this member's overrides and the values of its Secrets.
     pub fn objects(&self, spec: &WorkloadSpec) -> Result<Vec<Value>, String> {
-        let mut objects = Vec::new();
+        let mut objects: Vec<_> = Self::pooler_services(spec).collect();
         for manifest in &spec.manifests {
             let (kind, mut object) = (manifest.group_kind(), Value::from(manifest.object()));
             if !KINDS.iter().any(|(group, name)| kind.is(group, name))
@@ -262,7 +281,7 @@ impl<'a> Scene<'a> {
                 "has a volume of type `{kind}`, which production may use too"
             ));
         }
-        let first = [self.probe()]
+        let first = [self.probe(&[API_SERVER])]
             .into_iter()
             .chain(items(pod, "/initContainers").cloned());
         pod["initContainers"] = first.collect();
@@ -294,6 +313,10 @@ impl<'a> Scene<'a> {
             }
         }
     }
+}
+
+pub(super) fn policy(name: &str, spec: &Value) -> Value {
+    json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name}, "spec": spec})
 }
 
 fn replace_in(value: &mut Value, names: &[String; 2]) {

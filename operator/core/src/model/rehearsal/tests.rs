@@ -3,19 +3,23 @@ use serde_json::{Value, json};
 use super::Scene;
 use crate::workload::{FenceImage, Mode, PlacementRules, WorkloadSpec};
 
-fn rehearsed(manifests: Vec<Value>) -> Result<Vec<Value>, String> {
+fn in_a_guests_follower<T>(look: impl FnOnce(&Scene<'_>) -> T) -> T {
     let key = "acme/shop/blog".parse().unwrap();
     let operator = FenceImage {
         image: "hanse:1".into(),
         ask: "hanse-fence.hanse-system.svc:7444".into(),
     };
+    look(&Scene::new(&key, &operator, "acme--shop".to_owned()))
+}
+
+fn rehearsed(manifests: Vec<Value>) -> Result<Vec<Value>, String> {
     let spec = WorkloadSpec::new(
         manifests,
         PlacementRules::new(Mode::Single),
         &"shop".parse().unwrap(),
     )
     .unwrap();
-    Scene::new(&key, &operator).objects(&spec)
+    in_a_guests_follower(|scene| scene.objects(&spec))
 }
 
 fn web(pod: &Value) -> Value {
@@ -92,4 +96,39 @@ fn a_pod_that_no_policy_confines_is_refused() {
         let refusal = rehearsed(vec![web(&pod)]).unwrap_err();
         assert!(refusal.contains(cause), "{refusal}");
     }
+}
+
+#[test]
+fn a_database_is_cloned_from_its_follower_and_writes_to_no_archive() {
+    let spec = json!({
+        "instances": 3, "replica": {"enabled": true}, "backup": {"barmanObjectStore": {"destinationPath": "s3://production"}},
+        "serviceAccountTemplate": {"metadata": {"annotations": {"role": "production"}}}, "externalClusters": [{"name": "production"}],
+        "bootstrap": {"pg_basebackup": {"source": "hanse-first-copy", "owner": "shop"}},
+    });
+    let follower =
+        json!({"metadata": {"name": "orders"}, "spec": spec, "status": {"image": "postgresql:17"}});
+    let clone = in_a_guests_follower(|scene| scene.database(&follower))["spec"].take();
+    assert!(!clone.to_string().contains("production"), "{clone}");
+    assert_eq!(
+        (&clone["replica"]["enabled"], &clone["instances"]),
+        (&json!(true), &json!(1))
+    );
+    assert_eq!(clone["bootstrap"], spec["bootstrap"]);
+    assert_eq!(
+        clone["externalClusters"][0]["connectionParameters"]["host"],
+        "orders-rw.acme--shop.svc"
+    );
+
+    let no_server = json!({"endpoints": [], "ports": [{"port": 443}]});
+    let [managed, _] =
+        in_a_guests_follower(|scene| scene.database_policies("orders", &[no_server]));
+    assert_eq!(managed["spec"]["egress"], json!([]));
+}
+
+#[test]
+fn the_label_alone_makes_no_namespace_a_rehearsals() {
+    let labels = [(super::REHEARSAL_LABEL.to_owned(), "abc".to_owned())].into();
+    let are_removed =
+        ["hanse-rehearsal-abc", "office"].map(|name| Scene::is_namespace(name, &labels));
+    assert_eq!(are_removed, [true, false]);
 }

@@ -100,6 +100,17 @@ impl Limits {
     }
 }
 
+/// The `LimitRange` and the `ResourceQuota` of a guest, for a further namespace.
+pub(crate) fn quota_objects(granted: &GuestLimits) -> Vec<Value> {
+    let limits = Limits::of(granted, None, &[]);
+    let specs = [
+        ("LimitRange", limits.defaults),
+        ("ResourceQuota", limits.quota),
+    ]
+    .into_iter();
+    specs.filter_map(|(kind, spec)| Some(json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": GUEST_LIMITS}, "spec": spec?}))).collect()
+}
+
 /// Applies the object of this kind with this `spec`, or deletes it.
 async fn keep<K>(
     client: &Client,

@@ -1,9 +1,9 @@
-//! The steps of one rehearsal: isolate, restore, start, check.
+//! The steps of one rehearsal: isolate, restore, clone, start, check.
 
 use std::{net::IpAddr, time::Duration};
 
 use hanse_core::{
-    data::{DATA_LABEL, Role, is_mover},
+    data::DATA_LABEL,
     health::{self, Health},
     id::WorkloadKey,
     inspection::PodRow,
@@ -11,17 +11,19 @@ use hanse_core::{
     rollout::Verdict,
     workload::GroupKind,
 };
-use hanse_operator_member::cluster::{CallError, applying};
-use kube::api::ListParams;
+use hanse_operator_member::cluster::{CallError, applying, bounded};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use kube::{Api, api::ListParams};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{LOOK_EVERY, Rehearsals};
+use super::{LOOK_EVERY, Rehearsals, cast::Cast};
 use crate::realize::{
-    build::verify::verify,
     data::{address_of, pod_client, running},
     objects::{Actor, Write, id::ObjectId},
 };
+
+const DATABASE: (&str, &str) = ("postgresql.cnpg.io", "Cluster");
 
 /// The status port of a mover.
 const MOVER_PORT: u16 = 7447;
@@ -43,32 +45,23 @@ fn refused(cause: impl ToString) -> Stop {
     Verdict::Inconclusive(cause.to_string())
 }
 
-/// The objects of the workload for a rehearsal.
-struct Cast {
-    objects: Vec<Value>,
-    /// The Deployments of the follower's movers.
-    movers: Vec<Value>,
-    /// The Secret with their password.
-    secret: Option<Value>,
-}
-
 pub(super) struct Run<'a> {
     pub(super) rehearsals: &'a Rehearsals<'a>,
     pub(super) key: &'a WorkloadKey,
+    pub(super) cast: &'a Cast<'a>,
     pub(super) scene: &'a Scene<'a>,
     pub(super) began: Instant,
 }
 
 impl Run<'_> {
-    pub(super) async fn all(&self, check: Option<&str>, within: Duration) -> Verdict {
-        let prepared = timeout(within, Box::pin(self.prepare(check))).await;
-        let (cast, check) = match prepared {
-            Ok(Ok(prepared)) => prepared,
+    pub(super) async fn all(&self, within: Duration) -> Verdict {
+        match timeout(within, Box::pin(self.prepare())).await {
+            Ok(Ok(())) => {}
             Ok(Err(stop)) => return stop,
             Err(_) => return refused(self.overdue()),
-        };
+        }
         let left = within.saturating_sub(self.began.elapsed());
-        match timeout(left, Box::pin(self.start(cast, check))).await {
+        match timeout(left, Box::pin(self.start())).await {
             Ok(Ok(())) => Verdict::Passed,
             Ok(Err(stop)) => stop,
             Err(_) => Verdict::Failed(self.overdue()),
@@ -88,95 +81,44 @@ impl Run<'_> {
     }
 
     /// Makes the namespace, and proves its isolation. No Secret and no data is there before that.
-    async fn prepare(&self, check: Option<&str>) -> Result<(Cast, Option<Value>), Stop> {
-        let cast = self.cast().await?;
-        let check = check
-            .map(|job| self.scene.check_job(job))
-            .transpose()
-            .map_err(refused)?;
+    async fn prepare(&self) -> Result<(), Stop> {
         let production = self
-            .read("", ("", "Namespace"), self.key.namespace.as_str())
+            .read("", ("", "Namespace"), &self.scene.production)
             .await
             .map_err(refused)?;
         self.apply(&self.scene.namespace_object(&production))
             .await?;
-        for object in self
-            .scene
-            .policies()
-            .iter()
-            .chain([&self.scene.probe_job()])
-        {
+        for object in self.cast.limits.iter().chain(&self.scene.policies()) {
             self.apply(object).await?;
         }
+        self.apply(&self.scene.probe_job()).await?;
         if !self
             .await_job(PROBE_JOB, "the proof of the isolation")
             .await
         {
             return Err(refused(NOT_ENFORCED));
         }
-        Ok((cast, check))
+        Ok(())
     }
 
-    async fn cast(&self) -> Result<Cast, Stop> {
-        let (stores, inputs) = (self.rehearsals.stores, self.rehearsals.inputs);
-        let slice = stores
-            .ledger
-            .slice()
-            .ok_or_else(|| refused("its operator is starting"))?;
-        let placement = slice.placements.get(self.key).filter(|it| {
-            it.role
-                .is_none_or(|role| matches!(role, Role::Follower { .. }))
-        });
-        let placement = placement.ok_or_else(|| refused("it is no follower of the workload"))?;
-        let dereferenced = inputs.dereference(&slice, self.key, placement).await;
-        let dereferenced =
-            dereferenced.ok_or_else(|| refused("no leader with a quorum answers it"))?;
-        let (attributes, here) = (
-            dereferenced.attributes.clone(),
-            (dereferenced.member, dereferenced.owner),
-        );
-        let verified = verify(dereferenced).map_err(refused)?;
-        let written = verified.written();
-        if written.has_database() {
-            return Err(refused(
-                "a CloudNativePG database cannot be rehearsed: run the drill without --rehearse",
-            ));
-        }
-        let overridden = written
-            .in_member(|label| attributes.label(here, label))
-            .map_err(refused)?;
-        let added = verified
-            .added()
-            .iter()
-            .map(|manifest| Value::from(manifest.object()));
-        let (movers, others): (Vec<_>, Vec<_>) = added.partition(is_mover);
-        Ok(Cast {
-            objects: self
-                .scene
-                .objects(overridden.as_ref().unwrap_or(written))
-                .map_err(refused)?,
-            movers,
-            secret: others.into_iter().find(|object| object["kind"] == "Secret"),
-        })
-    }
-
-    async fn start(&self, cast: Cast, check: Option<Value>) -> Result<(), Stop> {
+    async fn start(&self) -> Result<(), Stop> {
+        let cast = self.cast;
         let (running, passive): (Vec<_>, Vec<_>) = cast
             .objects
             .iter()
             .partition(|object| GroupKind::of(object).has_pods());
         let copied: Vec<_> = cast.movers.iter().flat_map(Scene::claims_of).collect();
-        for object in passive {
-            if object["kind"] != "PersistentVolumeClaim"
-                || !copied
-                    .iter()
-                    .any(|name| object["metadata"]["name"] == *name)
-            {
+        for object in passive.into_iter().chain(&cast.secret) {
+            if object["kind"] != "PersistentVolumeClaim" || !copied.contains(&name_of(object)) {
                 self.apply(object).await?;
             }
         }
-        if let Some(secret) = &cast.secret {
-            self.restore(&cast.movers, secret).await?;
+        if !cast.movers.is_empty() {
+            self.restore(&cast.movers).await?;
+        }
+        // As after a failover, the database is no older than the files.
+        if let Some(name) = &cast.database {
+            Box::pin(self.clone_database(name)).await?;
         }
         for object in &running {
             self.apply(object).await?;
@@ -187,8 +129,8 @@ impl Run<'_> {
         let seconds = self.began.elapsed().as_secs().try_into().ok();
         self.rehearsals
             .note(self.key, |progress| progress.ready_seconds = seconds);
-        if let Some(check) = check {
-            self.apply(&check).await?;
+        if let Some(check) = &cast.check {
+            self.apply(check).await?;
             if !self.await_job(CHECK_JOB, "the check").await {
                 return Err(Verdict::Failed("the check Job has failed".to_owned()));
             }
@@ -196,16 +138,65 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Clones the follower's database, and waits until the clone takes writes.
+    async fn clone_database(&self, name: &str) -> Result<(), Stop> {
+        let stores = self.rehearsals.stores;
+        let follower = self
+            .read(&self.scene.production, DATABASE, name)
+            .await
+            .map_err(refused)?;
+        let slices = Api::<EndpointSlice>::namespaced(stores.client.clone(), "default");
+        let api_servers = bounded(
+            slices.list(&ListParams::default().labels("kubernetes.io/service-name=kubernetes")),
+        )
+        .await;
+        let api_servers: Vec<_> = api_servers
+            .map_err(refused)?
+            .iter()
+            .map(|slice| json!(slice))
+            .collect();
+        for object in &self.scene.database_policies(name, &api_servers) {
+            self.apply(object).await?;
+        }
+        let mut clone = self.scene.database(&follower);
+        self.apply(&clone).await?;
+        let now = stores.cluster.clock.now().0.as_second();
+        self.rehearsals.note(self.key, |progress| {
+            progress.copy_time.get_or_insert(now);
+        });
+        let instances = ListParams::default().labels("cnpg.io/podRole=instance");
+        while stores
+            .objects
+            .pods(&self.scene.namespace, &instances)
+            .await
+            .unwrap_or_default()
+            .is_empty()
+        {
+            self.note_pods("the clone of the database", name).await;
+            sleep(LOOK_EVERY / 4).await;
+        }
+        clone["spec"]["replica"]["enabled"] = json!(false);
+        self.apply(&clone).await?;
+        // A new instance names itself as the primary after its promotion.
+        let is_promoted = |live: Value| {
+            live["status"]["readyInstances"] == 1 && live["status"]["currentPrimary"].is_string()
+        };
+        while !self
+            .read(&self.scene.namespace, DATABASE, name)
+            .await
+            .is_ok_and(is_promoted)
+        {
+            self.note_pods("the promotion of the database", name).await;
+            sleep(LOOK_EVERY).await;
+        }
+        Ok(())
+    }
+
     /// Fills new claims with the follower's newest copy.
-    async fn restore(&self, movers: &[Value], secret: &Value) -> Result<(), Stop> {
-        self.apply(secret).await?;
+    async fn restore(&self, movers: &[Value]) -> Result<(), Stop> {
         for name in movers.iter().flat_map(Scene::claims_of) {
             let claim = self
-                .read(
-                    self.key.namespace.as_str(),
-                    ("", "PersistentVolumeClaim"),
-                    name,
-                )
+                .read(&self.scene.production, ("", "PersistentVolumeClaim"), name)
                 .await;
             self.apply(&Scene::empty_claim(&claim.map_err(refused)?))
                 .await?;
@@ -257,7 +248,7 @@ impl Run<'_> {
             running(&format!("{DATA_LABEL}={}", self.key.id())),
         );
         let pods = objects
-            .pods(self.key.namespace.as_str(), &which)
+            .pods(&self.scene.production, &which)
             .await
             .map_err(|error| error.to_string())?;
         let mut pins = Vec::new();
