@@ -95,6 +95,7 @@ impl State {
             } else if let Some(recipient) = &row.trust.recipient
                 && readers.missing.len() < MAX_SHARES_AT_ONCE
                 && name.audience.includes(&name.owner, member, row)
+                && (!row.trust.is_rescuer || self.is_open_to_rescuers(&row.owner, circle))
             {
                 readers.missing.insert(
                     member.clone(),
@@ -106,6 +107,20 @@ impl State {
             }
         }
         Some(readers)
+    }
+
+    /// A rescue file may have been stolen, so no other cluster of `owner` hands a key to the clusters that this file has brought. They get
+    /// only the keys that are made while they are the owner's only living clusters.
+    fn is_open_to_rescuers(&self, owner: &OwnerName, circle: Option<&Arc<Circle>>) -> bool {
+        let own = || {
+            self.members
+                .iter()
+                .filter(|(_, row)| row.owner == *owner && !row.is_witness())
+        };
+        own().all(|(_, row)| row.trust.is_rescuer || !row.lease.is_held())
+            && circle.is_none_or(|circle| {
+                own().any(|(name, row)| row.trust.is_rescuer && circle.shares.contains_key(name))
+            })
     }
 
     /// The key of a circle, encrypted to `member`.

@@ -196,19 +196,26 @@ impl State {
         self.may_enter(invitation, &newcomer, proof)?;
         let used = self.invitations.remove(&invitation);
         let (sponsor, invite) = used.map(|used| (used.sponsor, used.proof)).unzip();
+        let mut is_rescuer = false;
         if let Some(row) = sponsor
             .as_ref()
             .and_then(|sponsor| self.members.get_mut(sponsor))
         {
-            row.trust
+            let rescue = row
+                .trust
                 .rescue
                 .take_if(|rescue| rescue.invitation == invitation);
+            is_rescuer = rescue.is_some() || row.trust.is_rescuer && row.owner == newcomer.owner;
         }
         let voucher = invite.flatten().map(|invite| {
             let (invite, admit) = (SignedCommand::clone(&invite), signed.clone());
             Arc::new(Voucher { invite, admit })
         });
+        let name = newcomer.name.clone();
         self.enter(index, newcomer, sponsor, voucher);
+        if is_rescuer && self.level >= Level::NARROW_INVITATIONS {
+            self.member_mut(&name)?.trust.is_rescuer = true;
+        }
         Ok(())
     }
 

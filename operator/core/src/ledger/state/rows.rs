@@ -526,6 +526,10 @@ pub(crate) struct Rescue {
 /// The columns of a member from [`Level::TRUST`] on.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is an independent column in a released format"
+)]
 pub struct MemberTrust {
     /// Whether its owner still lacks the endorsement of most voting owners.
     #[serde(skip_serializing_if = "is_default")]
@@ -536,6 +540,9 @@ pub struct MemberTrust {
     /// The open invitation of its rescue file.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) rescue: Option<Rescue>,
+    /// Whether a rescue file has admitted it or its sponsor, so that no earlier cluster of its owner has vouched for it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_rescuer: bool,
     /// The rotations that led to its key, the newest first.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) links: Vec<Link>,

@@ -172,6 +172,45 @@ fn a_rescue_file_admits_no_cluster_while_a_cluster_of_its_owner_has_a_lease() {
 }
 
 #[test]
+fn a_rescue_cluster_gets_only_the_keys_that_are_made_while_it_is_alone() {
+    let mut ledger = upgraded_to(Level::NARROW_INVITATIONS);
+    let circle = |id| CircleRef {
+        id: Digest([id; 32]),
+        owner: "acme".parse().unwrap(),
+        audience: spec(Mode::Divided, 1).audience(&"shop".parse().unwrap()),
+    };
+    let share = KeyShare {
+        key: key(1).public(),
+        ciphertext: String::new(),
+    };
+    let shares = [(member("one"), share)].into();
+    accepted(ledger.ask(
+        1,
+        &Command::ShareKey {
+            circle: circle(1),
+            shares,
+        },
+    ));
+    accepted(ledger.invite(1, "acme", NOW_MS + 365 * 24 * 60 * 60 * 1_000));
+    ledger.expire(&["one", "four"]);
+    accepted(ledger.admit(newcomer("spare", "acme", 9), 9));
+    let spare = ledger.state.members.get_mut(&member("spare")).unwrap();
+    spare.trust.recipient = Some("age1".into());
+    let gets = |state: &State| {
+        [1, 2].map(|id| {
+            state
+                .readers(&circle(id))
+                .unwrap()
+                .missing
+                .contains_key(&member("spare"))
+        })
+    };
+    assert_eq!(gets(&ledger.state), [false, true]);
+    ledger.state.members.get_mut(&member("one")).unwrap().lease = Lease::Held { epoch: Epoch(99) };
+    assert_eq!(gets(&ledger.state), [false, false]);
+}
+
+#[test]
 fn the_invitation_of_a_witness_admits_no_cluster() {
     let mut ledger = upgraded_to(Level::NARROW_INVITATIONS);
     let invite = Command::InviteWitness {
