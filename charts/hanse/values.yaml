@@ -76,7 +76,7 @@ timings:
 rollout:
   prometheus:
     # The Prometheus that the gates of rollouts query in this cluster, such as http://prometheus.monitoring:9090. A guest also needs
-    # `metrics: true` in its grant, because a query can read any series.
+    # `metrics: true` in its grant, and a namespace of this owner the label `hanse.dev/metrics=allowed`: a query can read any series.
     url: ""
 
 notify:

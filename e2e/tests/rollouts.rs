@@ -363,6 +363,16 @@ async fn a_query_without_a_number_pauses_and_says_why() -> Result<()> {
     };
     let flags = [format!("--prometheus-url=http://127.0.0.1:{port}")];
     let fleet = start("rollout-queries", &flags, &gated("0")).await?;
+    gated("0").with("app:0", "good").apply(&fleet, HOME).await?;
+    await_phase(&fleet, HOME, "Paused", "hanse.dev/metrics=allowed").await?;
+    for member in [HOME, FIRST, LAST] {
+        fleet
+            .kubectl(
+                member,
+                &["label", "namespace", "shop", "hanse.dev/metrics=allowed"],
+            )
+            .await?;
+    }
     for (query, image, phase, words) in [
         (
             "errors{namespace=\"$namespace\"}",

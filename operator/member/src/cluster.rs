@@ -55,7 +55,7 @@ pub use self::{
     events::publish_event,
     failures::Failures,
     restart::restarting,
-    sources::allows_sources,
+    sources::{allows, allows_sources},
 };
 
 // The paths of earlier releases.

@@ -8,7 +8,10 @@ use hanse_core::{
     rollout::Reading,
     workload::{HttpGate, PrometheusGate},
 };
-use hanse_operator_member::environment::{PodAccess, http_builder};
+use hanse_operator_member::{
+    cluster::allows,
+    environment::{PodAccess, http_builder},
+};
 use reqwest::{Client, Url, redirect::Policy};
 use serde_json::Value;
 
@@ -16,6 +19,9 @@ use super::Gates;
 
 /// All requests of one kind of gate run at once, and end before the next check.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+
+/// The label by which an administrator lets the owner's workloads of a namespace query Prometheus, with the value `allowed`.
+const METRICS_LABEL: &str = "hanse.dev/metrics";
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
@@ -94,7 +100,10 @@ impl Gates<'_> {
         gates: &[PrometheusGate],
         namespace: &str,
     ) -> Option<Reading> {
-        let server = self.prometheus_for(key);
+        if gates.is_empty() {
+            return None;
+        }
+        let server = self.prometheus_for(key, namespace).await;
         let mut queries = Vec::new();
         for (number, gate) in gates.iter().enumerate() {
             if server.is_ok() || !gate.optional {
@@ -106,16 +115,26 @@ impl Gates<'_> {
     }
 
     /// This host's Prometheus, or the reason why the workload may not query it.
-    fn prometheus_for(&self, key: &WorkloadKey) -> Result<&Url, &'static str> {
+    async fn prometheus_for(
+        &self,
+        key: &WorkloadKey,
+        namespace: &str,
+    ) -> Result<&Url, &'static str> {
         let server = self.stores.cluster.prometheus.as_ref();
         let server = server.ok_or("this host lacks the chart value `rollout.prometheus.url`")?;
-        let hosting = self.stores.terms.hosting.borrow().clone();
-        if key.owner == self.stores.cluster.owner
-            || hosting.is_some_and(|hosting| hosting.allows_metrics(key))
-        {
-            Ok(server)
-        } else {
-            Err("this host's grant lacks `metrics: true`")
+        if key.owner != self.stores.cluster.owner {
+            let hosting = self.stores.terms.hosting.borrow().clone();
+            let is_granted = hosting.is_some_and(|hosting| hosting.allows_metrics(key));
+            return is_granted
+                .then_some(server)
+                .ok_or("this host's grant lacks `metrics: true`");
+        }
+        match allows(self.stores.client, namespace, METRICS_LABEL).await {
+            Ok(true) => Ok(server),
+            Ok(false) => {
+                Err("the namespace in this host lacks the label `hanse.dev/metrics=allowed`")
+            }
+            Err(_) => Err("this host cannot read the labels of the namespace"),
         }
     }
 
