@@ -1,7 +1,7 @@
 //! The objects that lead a tenant's pods to the gateway. Pure.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     net::{IpAddr, SocketAddr},
 };
 
@@ -75,16 +75,19 @@ pub(super) fn slice_name(service: &str) -> String {
     format!("{service}.hanse-gateway")
 }
 
-/// The `EndpointSlice` that leads from a Service to the gateway pods.
+/// The `EndpointSlice` that leads from a Service to the gateway pods. With `externalTrafficPolicy: Local`, only their nodes take callers.
 pub(super) fn gateway_slice(
     name: &str,
     table: &Table,
-    gateways: &BTreeSet<IpAddr>,
+    gateways: &BTreeMap<IpAddr, Option<String>>,
 ) -> Option<Value> {
     let forwards = table.forwards.get(name)?.iter();
     let ports = forwards.map(|(port, forward)| (port, forward.listen));
-    let endpoints: Vec<_> = gateways.iter().map(|address| (*address, None)).collect();
-    endpoint_slice(name, table, ports, &endpoints)
+    let endpoints: Vec<_> = gateways
+        .iter()
+        .map(|(address, node)| (*address, node.as_deref()))
+        .collect();
+    endpoint_slice(name, table, ports, "nodeName", &endpoints)
 }
 
 /// The `EndpointSlice` that leads from a headless Service to its proxies. `proxy_ip` looks up a proxy's cluster IP by the proxy's name.
@@ -103,14 +106,15 @@ pub(super) fn headless_slice(
     }
     let ports = table.view.services.get(name)?.shape.ports.iter();
     let ports = ports.map(|port| (&port.name, port.port));
-    endpoint_slice(name, table, ports, &endpoints)
+    endpoint_slice(name, table, ports, "hostname", &endpoints)
 }
 
-/// `ports` has names and numbers, and `endpoints` has addresses and host names.
+/// `ports` has names and numbers, and `endpoints` has addresses, each with its value for `field`.
 fn endpoint_slice<'a>(
     name: &str,
     table: &Table,
     ports: impl Iterator<Item = (&'a String, u16)>,
+    field: &str,
     endpoints: &[(IpAddr, Option<&str>)],
 ) -> Option<Value> {
     let labels = json!({
@@ -123,10 +127,10 @@ fn endpoint_slice<'a>(
         .collect();
     let (first, _) = endpoints.first()?;
     let mut entries = Vec::new();
-    for (address, hostname) in endpoints {
+    for (address, value) in endpoints {
         let mut entry = json!({"addresses": [address], "conditions": {"ready": true}});
-        if let Some(hostname) = hostname {
-            entry["hostname"] = json!(hostname);
+        if let Some(value) = value {
+            entry[field] = json!(value);
         }
         entries.push(entry);
     }

@@ -129,7 +129,7 @@ impl<'a> Rounds<'a> {
     }
 
     async fn follow_objects(&self) {
-        let (changes, mut gateways) = (Agenda::new(), BTreeSet::new());
+        let (changes, mut gateways) = (Agenda::new(), BTreeMap::new());
         self.watches.tell(&changes);
         loop {
             let mut namespaces = BTreeSet::new();

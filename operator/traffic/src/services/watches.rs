@@ -1,6 +1,10 @@
 //! The local objects on which the gateway's tables depend.
 
-use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::Arc,
+};
 
 use hanse_core::{gateway::Table, workload::GATEWAY_LABEL};
 use hanse_crds::names;
@@ -48,6 +52,7 @@ impl PodAddress {
 #[serde(default, rename_all = "camelCase")]
 struct PodSpec {
     host_network: bool,
+    node_name: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -160,8 +165,8 @@ impl Watches {
         pods.iter().flat_map(|pod| pod.addresses()).collect()
     }
 
-    /// The primary addresses of the ready gateway pods.
-    pub(super) fn gateway_addresses(&self) -> BTreeSet<IpAddr> {
+    /// The address of each ready gateway pod, with its node.
+    pub(super) fn gateway_addresses(&self) -> BTreeMap<IpAddr, Option<String>> {
         let is_serving = |pod: &&Arc<PodAddress>| {
             let label = pod
                 .metadata
@@ -175,7 +180,7 @@ impl Watches {
         let pods = self.pods.in_namespace(&self.namespace);
         pods.iter()
             .filter(is_serving)
-            .filter_map(|pod| Some(pod.status.pod_ips.first()?.ip))
+            .filter_map(|pod| Some((pod.status.pod_ips.first()?.ip, pod.spec.node_name.clone())))
             .collect()
     }
 
