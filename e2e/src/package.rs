@@ -25,6 +25,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub const DEFAULT_REPOSITORY: &str = "hanse-operator";
 
 const OPERATOR: &str = "/usr/local/bin/hanse-operator";
+const PLUGIN: &str = "/usr/local/bin/kubectl-hanse";
 const CHECKSUMS: &str = "SHA256SUMS";
 const LICENCES: [&str; 2] = ["LICENSE", "NOTICE"];
 
@@ -146,14 +147,36 @@ impl Packages {
         Ok(fs::write(self.directory.join(CHECKSUMS), sums)?)
     }
 
-    async fn write_image(&self, operator: &Path) -> Result<()> {
+    /// Writes the plugin's image, for Jobs. It has the name `kubectl-hanse`, beside the operator's repository.
+    pub async fn write_plugin_image(&self, plugin: &Path) -> Result<PathBuf> {
+        let registry = self
+            .repository
+            .rfind('/')
+            .map_or("", |end| &self.repository[..=end]);
+        let image = Image {
+            name: &format!("{registry}kubectl-hanse:{VERSION}"),
+            entrypoint: PLUGIN,
+            command: "--help",
+            environment: &["PATH=/usr/local/bin"],
+            files: self.files_of(plugin, PLUGIN).await?,
+        };
+        let path = self.directory.join(format!(
+            "kubectl-hanse-image-{VERSION}-linux-{}.tar",
+            architecture()
+        ));
+        image.write(&path)?;
+        Ok(path)
+    }
+
+    /// The files that `program` needs in an image, in which it has this `path`.
+    async fn files_of(&self, program: &Path, path: &str) -> Result<Archive> {
         let mut files = Archive::default();
-        files.add_program(OPERATOR, self.stripped(operator).await?);
+        files.add_program(path, self.stripped(program).await?);
         // The loader, glibc and libgcc that the program was linked against, each at its own path.
         let libraries = output_of(
             "ldd",
             Command::new("ldd")
-                .arg(operator)
+                .arg(program)
                 .env_remove("LD_LIBRARY_PATH"),
             "",
         )
@@ -184,6 +207,11 @@ impl Packages {
             bundle.context("this machine has no CA bundle: install the package ca-certificates")?,
         );
         files.add_file("etc/nsswitch.conf", b"hosts: files dns\n".to_vec());
+        Ok(files)
+    }
+
+    async fn write_image(&self, operator: &Path) -> Result<()> {
+        let mut files = self.files_of(operator, OPERATOR).await?;
         files.add_directory("var/lib/hanse", image::USER);
         let image = Image {
             name: &format!("{}:{VERSION}", self.repository),

@@ -9,7 +9,7 @@ use hanse_e2e::{
     package::{DEFAULT_REPOSITORY, Packages},
 };
 
-/// Writes the operator's OCI image, the chart, the plugin's archive, a krew manifest and checksums. Needs no Docker.
+/// Writes the OCI images of the operator and the plugin, the chart, the plugin's archive, a krew manifest and checksums. Needs no Docker.
 #[derive(Debug, Parser)]
 #[command(name = "cargo packages", bin_name = "cargo packages")]
 struct Arguments {
@@ -45,6 +45,7 @@ async fn main() -> Result<()> {
             None => Binaries::shipped().await?,
         };
         packages.write(&binaries).await?;
+        packages.write_plugin_image(binaries.cli()).await?;
     }
     let local = format!("file://{}", packages.directory.display());
     packages.write_index(&arguments.url.unwrap_or(local))?;
