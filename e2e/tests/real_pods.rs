@@ -181,11 +181,19 @@ async fn a_team_rehearses_a_failover_and_works_in_the_survivor() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root, containerd, PostgreSQL and unbound: `.ci/run applications` runs it"]
+#[ignore = "needs root, containerd and ipset: `.ci/run applications` runs it"]
+async fn a_guest_rehearses_and_opens_a_shell_where_its_host_grants_that() -> Result<()> {
+    let by_event = &Box::pin(data::guest::run()).await?[data::FILES.name];
+    assert_eq!(by_event["rehearsal"].lost_writes, 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, PostgreSQL, ipset and unbound: `.ci/run applications` runs it"]
 async fn a_release_with_cloudnative_pg_is_protected_in_place() -> Result<()> {
     let outcomes = Box::pin(data::in_place::run()).await?;
     for by_event in outcomes.values() {
-        for event in ["upgrade", "return"] {
+        for event in ["upgrade", "takeover", "return"] {
             assert_eq!(by_event[event].lost_writes, 0, "{event}");
         }
     }

@@ -1,5 +1,5 @@
 //! Two clusters and a witness. A Helm release has a `CloudNativePG` database of three instances beside a volume. Its web tier calls
-//! `NAME-rw` with the generated password, and verifies the server with the generated CA.
+//! `NAME-rw` with the generated password, and verifies the server with the generated CA. The team rehearses, and moves the source twice.
 
 use std::io::{self, Write as _};
 
@@ -25,10 +25,14 @@ const RELEASE: Store = Store {
 
 const DATABASE: &str = "kubectl -n shop get cluster orders";
 const INSTANCES: &str = "kubectl -n shop get pods -l cnpg.io/podRole=instance";
+const PSQL: &str =
+    "primary=$(kubectl -n shop get cluster orders -o jsonpath={.status.currentPrimary})
+    kubectl -n shop exec $primary -c postgres -- psql -qAt app -c";
 
 /// Runs all events.
 pub async fn run() -> Result<Outcomes> {
     setup::build_database_operator().await?;
+    setup::build_enforcer().await?;
     let members = [SOURCE, HOME];
     let fleet = RealFleet::start_with("in-place", &members, Family::Ipv4, &members).await?;
     setup::install_database_operators(&fleet).await?;
@@ -38,23 +42,26 @@ pub async fn run() -> Result<Outcomes> {
     Box::pin(drill.protect_the_shop()).await?;
     let clients = shop::start_clients(&drill.fleet).await?;
     drill.await_clients(&[CUSTOMER]).await?;
+    Box::pin(drill.rehearse_the_shop()).await?;
     Box::pin(drill.upgrade_the_lists()).await?;
 
     drill.fleet.power_off(SOURCE).await?;
     drill.await_the_shop(HOME, None).await?;
     drill.judge_the_shop("power_loss", true).await?;
 
+    Box::pin(drill.take_the_shop_over(HOME, "third")).await?;
+    drill.await_the_shop(HOME, None).await?;
+    drill.judge_the_shop("takeover", false).await?;
+
     drill.fleet.power_on(SOURCE).await?;
     drill.await_the_shop(HOME, Some(SOURCE)).await?;
+    drill.await_reader(SOURCE, "third").await?;
     drill
-        .shell(HOME, "kubectl hanse promote shop/shop bergen --yes")
+        .show(HOME, "kubectl hanse promote shop/shop bergen --yes")
         .await?;
     drill.await_the_shop(SOURCE, Some(HOME)).await?;
-    drill.deploy_the_shop("--set reader=third").await?;
-    let role = format!("{DATABASE} -o jsonpath={{.spec.managed.roles[*].name}}");
-    drill
-        .await_output(HOME, &role, "hanse_replica third")
-        .await?;
+    Box::pin(drill.take_the_shop_over(SOURCE, "fourth")).await?;
+    drill.await_reader(HOME, "fourth").await?;
     drill.await_the_shop(SOURCE, Some(HOME)).await?;
     drill.judge_the_shop("return", false).await?;
 
@@ -65,20 +72,60 @@ pub async fn run() -> Result<Outcomes> {
 }
 
 impl Drill {
-    async fn deploy_the_shop(&self, flags: &str) -> Result<()> {
+    async fn deploy_the_shop(&self, member: &str, flags: &str) -> Result<()> {
         let chart = workspace::root().join("e2e/src/real/data/in_place");
         let upgrade = format!(
             "helm upgrade --install shop '{}' -n shop {flags}",
             chart.display()
         );
-        self.shell(SOURCE, &upgrade).await.map(drop)
+        self.shell(member, &upgrade).await.map(drop)
+    }
+
+    async fn await_reader(&self, member: &str, reader: &str) -> Result<()> {
+        let roles = format!("{DATABASE} -o jsonpath={{.spec.managed.roles[*].name}}");
+        self.await_output(member, &roles, &format!("hanse_replica {reader}"))
+            .await
+    }
+
+    /// The check writes a row, which production must not get.
+    async fn rehearse_the_shop(&self) -> Result<()> {
+        setup::enforce_policies(self.fleet.machine(HOME)?).await?;
+        let check = workspace::root().join("e2e/src/real/data/in_place-check.yaml");
+        self.show(
+            SOURCE,
+            &format!(
+                "kubectl hanse drill shop/shop --rehearse --timeout=2m --check '{}'",
+                check.display()
+            ),
+        )
+        .await?;
+        let count = format!("{PSQL} \"SELECT count(*) FROM writes WHERE id = 'rehearsal'\"");
+        self.await_output(SOURCE, &count, "0").await
+    }
+
+    /// Makes `member` the source, and upgrades the release there. No instance restarts.
+    async fn take_the_shop_over(&self, member: &str, reader: &str) -> Result<()> {
+        let starts = format!(
+            "{INSTANCES} -o jsonpath='{{.items[*].status.containerStatuses[*].containerID}}'"
+        );
+        let before = self.shell(member, &starts).await?;
+        let commands = install::block(GUIDE, "--take-over")?.replace("blog", "shop");
+        self.show(member, &commands).await?;
+        self.deploy_the_shop(member, &format!("--set reader={reader} --wait"))
+            .await?;
+        self.await_reader(member, reader).await?;
+        ensure!(
+            self.shell(member, &starts).await? == before,
+            "an instance has restarted"
+        );
+        Ok(())
     }
 
     async fn protect_the_shop(&self) -> Result<()> {
         for member in [SOURCE, HOME] {
             self.shell(member, "kubectl create namespace shop").await?;
         }
-        self.deploy_the_shop("").await?;
+        self.deploy_the_shop(SOURCE, "").await?;
         self.shell(
             SOURCE,
             "kubectl -n shop wait cluster orders --for=condition=Ready --timeout=4m",
@@ -106,6 +153,8 @@ impl Drill {
         tokio::try_join!(self.await_the_shop(SOURCE, Some(HOME)), balancers)?;
         let status = self.shell(HOME, "kubectl hanse status --wait").await?;
         ensure!(status.starts_with("SAFE"), "{status}");
+        self.shell(HOME, "kubectl -n shop get deployment orders-pooled")
+            .await?;
         let fences = format!("{INSTANCES} -o jsonpath='{{..initContainers[-1].name}}'");
         self.await_output(SOURCE, &fences, &["hanse-fence"; 3].join(" "))
             .await
@@ -115,16 +164,14 @@ impl Drill {
     async fn upgrade_the_lists(&mut self) -> Result<()> {
         let pods = format!("{INSTANCES} -o jsonpath='{{.items[*].metadata.uid}}'");
         let before = self.shell(SOURCE, &pods).await?;
-        let roles = format!("{DATABASE} -o jsonpath={{.spec.managed.roles[*].name}}");
         for (reader, flag) in [
             ("first", "--server-side=true"),
             ("second", "--server-side=false"),
         ] {
-            self.deploy_the_shop(&format!("--set reader={reader} {flag}"))
+            self.deploy_the_shop(SOURCE, &format!("--set reader={reader} {flag}"))
                 .await?;
             for member in [SOURCE, HOME] {
-                self.await_output(member, &roles, &format!("hanse_replica {reader}"))
-                    .await?;
+                self.await_reader(member, reader).await?;
             }
         }
         self.await_the_shop(SOURCE, Some(HOME)).await?;
@@ -191,11 +238,10 @@ impl Drill {
             Ok(())
         })
         .await?;
-        self.deploy_the_shop("--set reader=last --server-side=true")
+        self.deploy_the_shop(SOURCE, "--set reader=last --server-side=true")
             .await?;
         // The host name has gone with the workload, so the clients cannot show this.
-        let write = "primary=$(kubectl -n shop get cluster orders -o jsonpath={.status.currentPrimary})
-            kubectl -n shop exec $primary -c postgres -- psql -qAt app -c \"INSERT INTO writes VALUES ('plain') RETURNING id\"";
-        self.await_output(SOURCE, write, "plain").await
+        let write = format!("{PSQL} \"INSERT INTO writes VALUES ('plain') RETURNING id\"");
+        self.await_output(SOURCE, &write, "plain").await
     }
 }

@@ -47,6 +47,24 @@ pub(super) async fn boot_with(
     Ok(fleet)
 }
 
+pub(super) async fn build_enforcer() -> Result<()> {
+    let mut build = Command::new(workspace::root().join("e2e/testbed/policies/build.sh"));
+    build.arg(workspace::target_dir().join("testbed/policies"));
+    crate::tool::output_of("the build of the enforcer", &mut build, "")
+        .await
+        .map(drop)
+}
+
+/// Starts the `NetworkPolicy` controller of kube-router on each node.
+pub(super) async fn enforce_policies(machine: &Machine) -> Result<()> {
+    let program = workspace::target_dir().join("testbed/policies/policies");
+    let script = format!(
+        "'{}' admin.kubeconfig $NAME >logs/policies.log 2>&1 &",
+        program.display()
+    );
+    machine.on_each_node(&script).await
+}
+
 fn database_images() -> PathBuf {
     workspace::target_dir().join("testbed/cnpg")
 }

@@ -7,11 +7,11 @@ use std::{
 };
 
 use anyhow::{Result, ensure};
-use tokio::process::Command;
 
 use super::{
     BLOG, Drill, HOME, Outcomes,
     blog::DATABASE_CLAIM,
+    setup,
     shop::{self, CUSTOMER},
     source::{GUIDE, SOURCE},
     whole::{self, PODS},
@@ -23,7 +23,7 @@ use crate::{
     workspace,
 };
 
-const FAILOVER: &str = include_str!("../../../../docs/failover.md");
+pub(super) const FAILOVER: &str = include_str!("../../../../docs/failover.md");
 const SHELLS: &str = include_str!("../../../../docs/logs.md");
 
 const EDITION: &str = "kubectl -n shop get deployment blog-wordpress -o jsonpath={.spec.template.metadata.annotations.edition}";
@@ -50,9 +50,7 @@ const START_A_NEIGHBOUR: &str = r#"kubectl -n shop run neighbour --image=registr
 
 /// Runs all events.
 pub async fn run() -> Result<Outcomes> {
-    let programs = workspace::target_dir().join("testbed/policies");
-    let mut build = Command::new(workspace::root().join("e2e/testbed/policies/build.sh"));
-    output_of("the build of the enforcer", build.arg(&programs), "").await?;
+    setup::build_enforcer().await?;
     let (mut drill, _servers) = Box::pin(whole::open("survivor")).await?;
     let client = shop::start_client(&drill.fleet, BLOG).await?;
     drill.await_clients(&[CUSTOMER]).await?;
@@ -63,11 +61,7 @@ pub async fn run() -> Result<Outcomes> {
     drill
         .refuses(SOURCE, rehearse, "enforces NetworkPolicies")
         .await?;
-    let enforce = format!(
-        "'{}/policies' admin.kubeconfig $NAME >logs/policies.log 2>&1 &",
-        programs.display()
-    );
-    drill.fleet.machine(HOME)?.on_each_node(&enforce).await?;
+    setup::enforce_policies(drill.fleet.machine(HOME)?).await?;
     Box::pin(drill.rehearse_damage_and_repair(rehearse)).await?;
     Box::pin(drill.call_the_follower()).await?;
     Box::pin(drill.open_shells()).await?;
@@ -99,7 +93,7 @@ fn upgrade_to(edition: &str) -> String {
 
 impl Drill {
     /// Runs a script, and prints its output and its duration.
-    async fn show(&self, member: &str, script: &str) -> Result<String> {
+    pub(super) async fn show(&self, member: &str, script: &str) -> Result<String> {
         let began = Instant::now();
         let printed = self.shell(member, &format!("exec 2>&1\n{script}")).await?;
         writeln!(
@@ -111,7 +105,7 @@ impl Drill {
     }
 
     /// The script fails with these words.
-    async fn refuses(&self, member: &str, script: &str, words: &str) -> Result<()> {
+    pub(super) async fn refuses(&self, member: &str, script: &str, words: &str) -> Result<()> {
         let printed = self
             .show(member, &format!("if {}; then exit 1; fi", script.trim()))
             .await?;
