@@ -15,6 +15,7 @@ use crate::{
     problem::{self, Cause, contain},
     rewind,
     scan::Scan,
+    shadow,
     siblings::{Siblings, Verdict},
     state::{Delivery, Received, Round, Staged, Step},
     store::{Store, archive},
@@ -24,8 +25,8 @@ use crate::{
 
 /// A follower's volumes and store. Most of its errors carry a [`Cause`].
 pub struct Follower {
-    paths: Paths,
-    source: String,
+    pub(crate) paths: Paths,
+    pub(crate) source: String,
     store: Store,
     /// The last transfer, until it is restored.
     delivered: Option<Delivery>,
@@ -40,6 +41,7 @@ pub struct Follower {
 impl Follower {
     /// Opens the store. `source` is the primary's `HOST:PORT`.
     pub fn open(paths: Paths, source: &str) -> Result<Self> {
+        shadow::clear(&paths.store);
         let mut store = Store::open(&paths.store)?;
         apply::migrate(&mut store, &paths.volumes)?;
         Ok(Self {

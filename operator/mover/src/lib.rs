@@ -18,14 +18,17 @@
 
 mod apply;
 mod arguments;
+mod at_rest;
 mod attributes;
 mod backend;
+mod capture;
 mod cipher;
 mod content;
 mod disk;
 mod fingerprints;
 mod follower;
 mod gaps;
+mod gathering;
 mod handshake;
 mod identity;
 mod link;
@@ -50,6 +53,7 @@ mod rewind;
 mod role;
 mod scan;
 mod schedule;
+mod shadow;
 mod siblings;
 mod snapshot;
 mod source;

@@ -1,233 +1,137 @@
 //! A copy of one moment (`data.consistency: Paused`).
 //!
-//! A first pass sends the files at rest while the application runs. In the pause, the mover lists all entries and puts the other files into
-//! a spool in its store. The second pass sends that list and the spool. So the pause waits for no hash and for no network.
+//! A first pass sends the files [at rest](crate::at_rest). In the pause, the mover lists all entries and [captures](crate::capture) the other
+//! files in its store. The second pass sends that list and these files. So the pause waits for no network.
 
 use std::{
-    collections::HashSet,
-    fs::{self, File},
-    hash::{BuildHasher, RandomState},
+    fs::File,
     io::{self, Read},
+    ops::Range,
     os::unix::fs::FileExt,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::Arc,
-    vec,
 };
 
-use anyhow::{Context, Result, anyhow, ensure};
-use jiff::{SignedDuration, Timestamp};
-use parking_lot::Mutex;
-use rustic_core::{ReadSource, ReadSourceEntry, ReadSourceOpen, RusticResult};
+use anyhow::anyhow;
+use jiff::SignedDuration;
+use rustic_core::{ReadSource, ReadSourceEntry, ReadSourceOpen, RusticResult, repofile::Node};
+use tempfile::TempPath;
 
-use crate::{
-    backend::to_rustic,
-    pause::Pause,
-    reader,
-    scan::{Scan, Unread},
-};
+use crate::{backend::to_rustic, gaps::Gaps, scan::Scan};
 
 /// A file that changed this recently is likely to change again before the pause, so the first pass leaves it out.
-const AT_REST_AFTER: SignedDuration = SignedDuration::from_secs(2);
+pub(crate) const AT_REST_AFTER: SignedDuration = SignedDuration::from_secs(2);
 
-/// The entries that the list of a pause may have. They take about 250 MB.
-const MAX_ENTRIES: usize = 500_000;
+pub(crate) const STORE_IS_FULL: &str =
+    "cannot put the changed files into the primary's store; enlarge its claim";
 
-/// The bytes that are spooled between two checks of the pause's limit.
-const SPOOL_STEP: u64 = 32 << 20;
-
-type Entry<O> = RusticResult<ReadSourceEntry<O>>;
-
-/// The first pass. It remembers a hash of the path, the inode and the ctime of each file that it offers.
-#[derive(Clone)]
-pub(crate) struct AtRest {
-    scan: Scan,
-    before: Timestamp,
-    hasher: RandomState,
-    sent: Arc<Mutex<HashSet<u64>>>,
-}
-
-impl AtRest {
-    pub(crate) fn new(scan: Scan) -> Self {
-        Self {
-            scan,
-            before: Timestamp::now() - AT_REST_AFTER,
-            hasher: RandomState::new(),
-            sent: Arc::default(),
-        }
-    }
-
-    fn version<O>(&self, entry: &ReadSourceEntry<O>) -> u64 {
-        let meta = &entry.node.meta;
-        self.hasher.hash_one((&entry.path, meta.inode, meta.ctime))
-    }
-
-    fn offers(&self, entry: &ReadSourceEntry<Unread>) -> bool {
-        if entry.open.is_none() {
-            return true;
-        }
-        let is_at_rest = entry.node.meta.ctime < Some(self.before);
-        if is_at_rest {
-            self.sent.lock().insert(self.version(entry));
-        }
-        is_at_rest
-    }
-}
-
-impl ReadSource for AtRest {
-    type Open = Unread;
-    type Iter = Box<dyn Iterator<Item = Entry<Unread>> + Send>;
-
-    fn size(&self) -> RusticResult<Option<u64>> {
-        Ok(None)
-    }
-
-    fn entries(&self) -> Self::Iter {
-        let pass = self.clone();
-        let entries = self.scan.entries();
-        Box::new(entries.filter(move |entry| entry.as_ref().is_ok_and(|entry| pass.offers(entry))))
-    }
-}
-
-/// The second pass: the volumes as they were in the pause.
+/// The volumes as they were in a pause. Several followers may get the same moment.
 pub(crate) struct Moment {
-    entries: Mutex<Vec<Entry<Content>>>,
+    pub entries: Vec<Captured>,
+    /// The entries that could not be listed.
+    pub gaps: Gaps,
+}
+
+pub(crate) struct Captured {
+    pub path: PathBuf,
+    pub node: Node,
+    /// `None` for a file that the first pass has sent, and for an entry without content.
+    pub stored: Option<Stored>,
+}
+
+/// The place of a file's content in the store.
+#[derive(Clone)]
+pub(crate) enum Stored {
+    Spooled(Arc<File>, Range<u64>),
+    /// With the size of the file.
+    Shadow(Arc<TempPath>, u64),
+}
+
+/// The second pass for one follower. `scan` gets its gaps.
+pub(crate) struct SecondPass {
+    pub moment: Arc<Moment>,
+    pub scan: Scan,
 }
 
 /// The content of a file in the pause.
 pub(crate) struct Content {
     scan: Scan,
     path: PathBuf,
-    /// `None` for a file that the first pass has sent.
-    spooled: Option<Spooled>,
+    stored: Option<Stored>,
 }
 
-/// A range of the spool.
-pub(crate) struct Spooled {
-    spool: Arc<File>,
-    offset: u64,
-    end: u64,
+/// The unread part of a content.
+pub(crate) struct Rest {
+    content: Content,
+    file: Arc<File>,
+    range: Range<u64>,
 }
 
-impl Moment {
-    /// Lists the volumes of `scan`, and appends the files that `first` has not sent to the empty `spool`.
-    pub(crate) fn capture(
-        scan: &Scan,
-        first: &AtRest,
-        spool: &Arc<File>,
-        pause: &Pause,
-    ) -> Result<Self> {
-        let (mut entries, mut times) = (Vec::new(), Vec::new());
-        let (sent, mut end) = (first.sent.lock(), 0);
-        for mut entry in scan.entries().flatten() {
-            pause.check()?;
-            ensure!(
-                entries.len() < MAX_ENTRIES,
-                "a paused copy has at most {MAX_ENTRIES} files; use `data.consistency: Live`"
-            );
-            let (mut spooled, mut ctime) = (None, entry.node.meta.ctime);
-            if let Some(unread) = entry
-                .open
-                .as_ref()
-                .filter(|_| !sent.contains(&first.version(&entry)))
-            {
-                ctime = Some(reader::ctime(&unread.file.metadata()?));
-                let offset = end;
-                end += append(&unread.file, spool, pause)?;
-                let spool = spool.clone();
-                spooled = Some(Spooled { spool, offset, end });
-                // The file was not synced, so a write through `mmap` may change no time. With another time, the next copy reads the file.
-                entry.node.meta.ctime = Some(Timestamp::now());
-            }
-            times.push(ctime);
-            let open = entry.open.map(|_| Content {
-                scan: scan.clone(),
-                path: entry.path.clone(),
-                spooled,
-            });
-            entries.push(Ok(ReadSourceEntry {
-                path: entry.path,
-                node: entry.node,
-                open,
-            }));
-        }
-        for (entry, ctime) in entries.iter().flatten().zip(times) {
-            check_unchanged(scan.volumes(), entry, ctime)?;
-        }
-        Ok(Self {
-            entries: Mutex::new(entries),
-        })
-    }
-}
-
-/// Returns the length of the file.
-fn append(file: &File, mut spool: &File, pause: &Pause) -> Result<u64> {
-    let mut length = 0;
-    loop {
-        pause.check()?;
-        let step = io::copy(&mut file.take(SPOOL_STEP), &mut spool)
-            .context("cannot put the changed files into the primary's store; enlarge its claim")?;
-        length += step;
-        if step < SPOOL_STEP {
-            return Ok(length);
-        }
-    }
-}
-
-/// The second proof of a pause, for a writer that holds no lock. Only a file has a `ctime` here.
-fn check_unchanged(
-    volumes: &Path,
-    entry: &ReadSourceEntry<Content>,
-    ctime: Option<Timestamp>,
-) -> Result<()> {
-    let is_unchanged = match fs::symlink_metadata(volumes.join(&entry.path)) {
-        Ok(found) if ctime.is_some() => ctime == Some(reader::ctime(&found)),
-        Ok(found) => entry.node.meta.mtime == Timestamp::try_from(found.modified()?).ok(),
-        // The path of a deep entry may be too long for a system call.
-        Err(error) => error.kind() != io::ErrorKind::NotFound,
-    };
-    ensure!(
-        is_unchanged,
-        "{} changed during the pause; if that lasts, restart or stop the pod that writes to the claim without the workload's fence",
-        entry.path.display()
-    );
-    Ok(())
-}
-
-impl ReadSource for Moment {
+impl ReadSource for SecondPass {
     type Open = Content;
-    type Iter = vec::IntoIter<Entry<Content>>;
+    type Iter = Box<dyn Iterator<Item = RusticResult<ReadSourceEntry<Content>>> + Send>;
 
     fn size(&self) -> RusticResult<Option<u64>> {
         Ok(None)
     }
 
     fn entries(&self) -> Self::Iter {
-        std::mem::take(&mut *self.entries.lock()).into_iter()
+        let (moment, scan) = (self.moment.clone(), self.scan.clone());
+        Box::new((0..moment.entries.len()).map(move |number| {
+            let Captured { path, node, stored } = &moment.entries[number];
+            let open = node.is_file().then(|| Content {
+                scan: scan.clone(),
+                path: path.clone(),
+                stored: stored.clone(),
+            });
+            Ok(ReadSourceEntry {
+                path: path.clone(),
+                node: node.clone(),
+                open,
+            })
+        }))
     }
 }
 
 impl ReadSourceOpen for Content {
-    type Reader = Spooled;
+    type Reader = Rest;
 
     /// rustic opens a file of the first pass only if that pass could not read it.
-    fn open(self) -> RusticResult<Spooled> {
-        if self.spooled.is_none() {
-            self.scan
-                .note(&self.path, &io::Error::other("it cannot be read"));
-        }
-        to_rustic(
-            self.spooled
-                .ok_or_else(|| anyhow!("the first pass could not read the file")),
-        )
+    fn open(self) -> RusticResult<Rest> {
+        let opened = match &self.stored {
+            Some(Stored::Spooled(spool, range)) => Ok((spool.clone(), range.clone())),
+            Some(Stored::Shadow(path, size)) => {
+                File::open(&**path).map(|file| (file.into(), 0..*size))
+            }
+            None => Err(io::Error::other("it cannot be read")),
+        };
+        let (file, range) = to_rustic(opened.map_err(|error| anyhow!(self.note(&error))))?;
+        Ok(Rest {
+            content: self,
+            file,
+            range,
+        })
     }
 }
 
-impl Read for Spooled {
+impl Content {
+    /// rustic skips a file that it cannot read. Without its error number, no failure of the store counts as a deleted file.
+    fn note(&self, error: &io::Error) -> io::Error {
+        let error = io::Error::other(error.to_string());
+        self.scan.note(&self.path, &error);
+        error
+    }
+}
+
+impl Read for Rest {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let room = usize::try_from(self.end - self.offset)
+        let room = usize::try_from(self.range.end - self.range.start)
             .map_or(buffer.len(), |left| left.min(buffer.len()));
-        self.spool.read_exact_at(&mut buffer[..room], self.offset)?;
-        self.offset += room as u64;
+        let read = self
+            .file
+            .read_exact_at(&mut buffer[..room], self.range.start);
+        read.map_err(|error| self.content.note(&error))?;
+        self.range.start += room as u64;
         Ok(room)
     }
 }

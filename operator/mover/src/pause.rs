@@ -29,8 +29,14 @@ pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// After a pause the application runs this many times as long, so that it is stopped for at most a fifth of the time.
 const REST_FACTOR: u32 = 4;
 
-/// The same after two failed pauses in a row, which stop the application for nothing.
-const REST_FACTOR_WHILE_FAILING: u32 = 60;
+/// The same after one, two, three and more failed pauses in a row, which stop the application for nothing.
+const REST_FACTORS_WHILE_FAILING: [u32; 4] = [REST_FACTOR, 60, 180, 360];
+
+/// The part of its limit that the rehearsal of a pause may take. The rest is for stopping the processes and for the newest writes.
+const REHEARSED_SHARE: f32 = 0.8;
+
+/// The time between two looks of a request that waits for its turn.
+const TURN_LOOKS_EVERY: Duration = Duration::from_millis(20);
 
 /// The time between two looks of a fence at the request.
 const FENCE_LOOKS_EVERY: Duration = Duration::from_millis(20);
@@ -129,8 +135,8 @@ impl Pause {
     pub(crate) fn check(&self) -> Result<()> {
         ensure!(
             self.began.elapsed() < self.limit,
-            "it reached its limit of {} s, and the application went on; shorten `data.interval`, or give a large database its own \
-             replication",
+            "it reached its limit of {} s, and the application went on; use `data.consistency: Snapshot`, or give a large database its \
+             own replication",
             self.limit.as_secs()
         );
         Ok(())
@@ -148,6 +154,8 @@ struct Rest {
     until: Instant,
     /// The reason why that pause gave no copy.
     failure: Option<Failure>,
+    /// The pauses in a row that have failed.
+    failures: usize,
 }
 
 impl Pauses {
@@ -158,7 +166,26 @@ impl Pauses {
 
     /// Waits until the next pause may begin.
     pub(crate) fn turn(&self) -> Result<Turn<'_>> {
-        let last = self.last.lock();
+        self.rest(self.last.lock())
+    }
+
+    /// The same, unless the request is `given` a result meanwhile. Unless it `leads`, it only waits for the end of the pause that is under way.
+    pub(crate) fn turn_unless<T>(
+        &self,
+        given: impl Fn() -> Option<T>,
+        leads: bool,
+    ) -> Result<Result<Turn<'_>, Option<T>>> {
+        loop {
+            let last = self.last.try_lock_for(TURN_LOOKS_EVERY);
+            match (given(), last) {
+                (None, Some(last)) if leads => return self.rest(last).map(Ok),
+                (None, None) => {}
+                (given, _) => return Ok(Err(given)),
+            }
+        }
+    }
+
+    fn rest<'a>(&self, last: MutexGuard<'a, Option<Rest>>) -> Result<Turn<'a>> {
         if let Some(rest) = &*last {
             let left = rest.until.saturating_duration_since(Instant::now());
             match &rest.failure {
@@ -180,32 +207,48 @@ pub(crate) struct Turn<'a> {
 }
 
 impl Turn<'_> {
+    /// Runs `work` with its time limit before a pause. After a failure no pause begins, and the next rehearsal waits too.
+    pub(crate) fn rehearse(&mut self, work: impl FnOnce(Duration) -> Result<()>) -> Result<()> {
+        let began = Instant::now();
+        let outcome = work(self.limit.mul_f32(REHEARSED_SHARE)).context(NoMoment::Refused);
+        if let Err(error) = &outcome {
+            *self.last = Some(Rest {
+                until: Instant::now() + began.elapsed() * REST_FACTOR,
+                failure: Some(Failure::of(error)),
+                failures: self.last.as_ref().map_or(0, |rest| rest.failures),
+            });
+        }
+        outcome
+    }
+
     /// Runs `work` while the application is stopped. Fails unless it was stopped all the time.
     pub(crate) fn during<T>(
-        self,
+        &mut self,
         store: &Path,
         work: impl FnOnce(&Pause) -> Result<T>,
     ) -> Result<T> {
-        let mut last = self.last;
         let pause = Pause {
             began: Instant::now(),
             limit: self.limit,
         };
         let outcome = stop(store, &pause).and_then(|_locks| {
             let result = work(&pause)?;
-            pause.check().map(|()| result)
+            pause.check()?;
+            Ok(result)
         });
         let outcome = outcome.context(NoMoment::Pause);
-        let has_failed_twice =
-            outcome.is_err() && last.as_ref().is_some_and(|rest| rest.failure.is_some());
-        let factor = if has_failed_twice {
-            REST_FACTOR_WHILE_FAILING
-        } else {
-            REST_FACTOR
+        let earlier = self.last.as_ref().map_or(0, |rest| rest.failures);
+        let (factor, failures) = match outcome {
+            Ok(_) => (REST_FACTOR, 0),
+            Err(_) => (
+                REST_FACTORS_WHILE_FAILING[earlier.min(REST_FACTORS_WHILE_FAILING.len() - 1)],
+                earlier + 1,
+            ),
         };
-        *last = Some(Rest {
+        *self.last = Some(Rest {
             until: Instant::now() + pause.began.elapsed().min(self.limit) * factor,
             failure: outcome.as_ref().err().map(Failure::of),
+            failures,
         });
         outcome
     }

@@ -13,15 +13,17 @@ use rustic_core::{Id, ReadSource, TreeId, repofile::SnapshotFile};
 
 use crate::{
     Paths,
+    at_rest::AtRest,
     fingerprints::Fingerprints,
     gaps::Gaps,
+    gathering::Gathering,
     handshake,
     identity::Position,
     link::Link,
-    moment::{AtRest, Moment},
+    moment::SecondPass,
     net::{self, Slots},
     orders,
-    pause::{self, Pause, Pauses},
+    pause::{self, Pause},
     problem,
     protocol::{Call, Request},
     remote::{self, REPLY_PATIENCE},
@@ -58,7 +60,7 @@ pub struct Primary {
 struct Served {
     paths: Paths,
     source: Mutex<Source>,
-    pauses: Pauses,
+    gathering: Gathering,
     baselines: Mutex<Baselines>,
     /// Held by the pass that reads a large directory.
     turn: Mutex<()>,
@@ -83,7 +85,7 @@ impl Primary {
     ) -> Result<Self> {
         let served = Arc::new(Served {
             source: Mutex::new(Source::take_over(&paths, siblings.as_deref())?),
-            pauses: Pauses::up_to(max_pause),
+            gathering: Gathering::new(&paths, max_pause),
             baselines: Mutex::default(),
             turn: Mutex::default(),
             snapshots,
@@ -236,7 +238,7 @@ impl Copying<'_> {
     ) -> Result<T> {
         part.meet(Step::Sent, || self.check_link())?;
         part.await_first(|| self.check_link())?;
-        let turn = self.served.pauses.turn()?;
+        let mut turn = self.served.gathering.pauses.turn()?;
         part.meet(Step::Ready, || self.check_link())?;
         turn.during(&self.served.paths.store, |pause| {
             let captured = capture(pause)?;
@@ -296,14 +298,17 @@ impl Copying<'_> {
     }
 
     fn of_one_moment(&self, part: Part<'_>) -> Result<Made> {
+        let seat = self.served.gathering.enter(self.request.round);
         let (first, parent) = self.send_files_at_rest()?;
-        let store = &self.served.paths.store;
-        let spool =
-            Arc::new(tempfile::tempfile_in(store).context("cannot write to the primary's store")?);
-        let scan = self.scan();
-        let moment =
-            self.in_a_pause(part, |pause| Moment::capture(&scan, &first, &spool, pause))?;
-        let snapshot = self.send(&moment, Some(parent));
+        let moment = seat.moment(first, part, &self.served.paths, || self.check_link())?;
+        let scan = self.scan().with_gaps(moment.gaps.clone());
+        let snapshot = self.send(
+            &SecondPass {
+                moment,
+                scan: scan.clone(),
+            },
+            Some(parent),
+        );
         let gaps = scan.gaps()?;
         ensure!(!gaps.is_busy, "{gaps}");
         let snapshot = snapshot?;
@@ -345,7 +350,7 @@ impl Copying<'_> {
         let (mut parent, mut passes) = (self.request.parent, 0);
         loop {
             let (scan, began) = (self.scan(), Instant::now());
-            let pass = AtRest::new(scan.clone());
+            let pass = AtRest::new(scan.clone(), self.served.gathering.busy_files());
             let snapshot = self.send(&pass, parent);
             let snapshot = *scan.gaps().and(snapshot)?.id;
             (parent, passes) = (Some(snapshot), passes + 1);

@@ -49,6 +49,8 @@ impl fmt::Display for Cause {
 #[derive(Debug)]
 pub(crate) enum NoMoment {
     Pause,
+    /// The rehearsal of a pause has failed.
+    Refused,
     Snapshot,
     /// The message that a follower has received about either failure.
     Reported(String),
@@ -58,6 +60,7 @@ impl fmt::Display for NoMoment {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
             Self::Pause => "the pause failed",
+            Self::Refused => "the application is not paused",
             Self::Snapshot => "the snapshot failed",
             Self::Reported(message) => message,
         })

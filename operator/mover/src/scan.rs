@@ -93,8 +93,10 @@ impl Scan {
         }
     }
 
-    pub(crate) fn volumes(&self) -> &Path {
-        &self.volumes
+    /// Begins with the gaps of an earlier listing.
+    pub(crate) fn with_gaps(self, gaps: Gaps) -> Self {
+        self.found.lock().gaps = gaps;
+        self
     }
 
     fn has_lost_follower(&self) -> bool {

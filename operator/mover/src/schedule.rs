@@ -5,16 +5,17 @@ use std::{
     path::Path,
     sync::{Arc, mpsc::Receiver},
     thread,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use anyhow::Result;
 use parking_lot::Mutex;
+use twox_hash::XxHash3_64;
 
 use crate::{
     Cause, Follower, Paths, Primary,
     gaps::Gaps,
-    handshake, net,
+    handshake, net, orders,
     overwrite::AwaitsOwner,
     pause::MAX_PAUSE,
     problem,
@@ -158,7 +159,14 @@ pub(crate) fn follow(
         if siblings.is_some_and(|siblings| !siblings.is_first()) && !follower.has_staged() {
             continue;
         }
-        let rest = interval.saturating_sub(start.elapsed());
+        let mut rest = interval.saturating_sub(start.elapsed());
+        if orders::pauses(&follower.paths) {
+            rest = rest.min(until_common_start(
+                &follower.source,
+                interval,
+                SystemTime::now(),
+            ));
+        }
         let wait = match outcome
             .as_ref()
             .map_err(anyhow::Error::downcast_ref::<Gaps>)
@@ -184,6 +192,18 @@ pub(crate) fn follow(
         await_turn(&follower, wait, requests, status);
         thread::sleep(MIN_SPACING.saturating_sub(start.elapsed()));
     }
+}
+
+/// The time until all followers of `source` begin their next copy, so that one pause serves them all. Other sources have other times.
+pub(crate) fn until_common_start(source: &str, interval: Duration, now: SystemTime) -> Duration {
+    let since_1970 = now
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
+    let shifted = since_1970.as_millis() + u128::from(XxHash3_64::oneshot(source.as_bytes()));
+    let past = shifted
+        .checked_rem(interval.as_millis())
+        .and_then(|past| u64::try_from(past).ok());
+    interval.saturating_sub(Duration::from_millis(past.unwrap_or(0)))
 }
 
 /// Waits for a request, for at most `wait`. The wait also ends when a volume loses its copy.

@@ -45,6 +45,8 @@ const JOINS_WITHIN: Duration = Duration::from_secs(15);
 enum Progress {
     Absent,
     At(Step),
+    /// The round has got the moment of the pause that this other round has led.
+    RidesWith(Id),
     Failed(Failure),
 }
 
@@ -218,7 +220,7 @@ impl Siblings {
                     Progress::At(step) if step < Step::Stored => {}
                     Progress::At(step) => break furthest = furthest.max(step),
                     Progress::Failed(failure) => return Ok(Verdict::Void(failure.into_error())),
-                    Progress::Absent => {
+                    Progress::Absent | Progress::RidesWith(_) => {
                         return Ok(Verdict::Void(anyhow::anyhow!(
                             "{} has restarted",
                             other.title()
@@ -295,7 +297,7 @@ impl Siblings {
         let is_awaited = |board: &mut Board| match board.progress(round) {
             Progress::Absent => true,
             Progress::At(reached) => reached < step,
-            Progress::Failed(_) => false,
+            Progress::RidesWith(_) | Progress::Failed(_) => false,
         };
         self.changed
             .wait_while_for(&mut board, is_awaited, ANSWER_AFTER);
@@ -364,15 +366,34 @@ impl<'a> Part<'a> {
         if let Some((siblings, round, _)) = self.round {
             siblings.reach(round, step);
         }
-        (0..self.others.len()).try_for_each(|other| self.await_step(other, step, &go_on))
+        (0..self.others.len()).try_for_each(|other| self.await_step(other, step, &go_on).map(drop))
     }
 
-    /// Waits until the first mover is ready to pause. So two followers' rounds never wait for each other.
-    pub(crate) fn await_first(&mut self, go_on: impl Fn() -> Result<()>) -> Result<()> {
-        if self.others.is_empty() || self.round.is_none_or(|(siblings, ..)| siblings.is_first()) {
-            return Ok(());
+    /// Whether this mover decides about pauses.
+    pub(crate) fn is_first(&self) -> bool {
+        self.others.is_empty() || self.round.is_none_or(|(siblings, ..)| siblings.is_first())
+    }
+
+    /// Waits until the first mover is ready to pause, so that two followers' rounds never wait for each other. Returns the other round whose
+    /// pause this round has got instead.
+    pub(crate) fn await_first(&mut self, go_on: impl Fn() -> Result<()>) -> Result<Option<Id>> {
+        if self.is_first() {
+            return Ok(None);
         }
         self.await_step(0, Step::Ready, &go_on)
+    }
+
+    /// In the first mover, tells the siblings that the round `rider` has got the moment of this round.
+    pub(crate) fn take_along(&self, rider: Option<Id>) {
+        if let Some(((siblings, leader, _), rider)) =
+            self.round.zip(rider).filter(|_| self.is_first())
+        {
+            siblings
+                .board
+                .lock()
+                .note(rider, Progress::RidesWith(leader));
+            siblings.changed.notify_all();
+        }
     }
 
     fn await_step(
@@ -380,12 +401,13 @@ impl<'a> Part<'a> {
         other: usize,
         step: Step,
         go_on: &impl Fn() -> Result<()>,
-    ) -> Result<()> {
+    ) -> Result<Option<Id>> {
         let (_, round, began) = self.round.context("a sibling needs a round")?;
         let other = &mut self.others[other];
         loop {
             match other.ask(&Question::Progress(round, step))? {
-                Progress::At(reached) if reached >= step => return Ok(()),
+                Progress::At(reached) if reached >= step => return Ok(None),
+                Progress::RidesWith(leader) => return Ok(Some(leader)),
                 Progress::Failed(failure) => return Err(failure.into_error()),
                 Progress::Absent if began.elapsed() > JOINS_WITHIN => {
                     bail!("{} has no request of this follower", other.title())

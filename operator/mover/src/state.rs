@@ -106,6 +106,8 @@ pub(crate) enum Step {
     Sent,
     /// A primary is free to pause, and pauses for no other round.
     Ready,
+    /// A primary has rehearsed the pause. The first mover has chosen the other rounds that get the same moment.
+    Measured,
     /// A primary has stopped its processes, and has the files of that moment.
     Captured,
     /// A follower has its part in its store, durably and validated.

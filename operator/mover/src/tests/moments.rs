@@ -2,18 +2,19 @@
 
 use std::{
     fs,
+    os::unix::fs::FileExt as _,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
     },
     thread,
-    time::Instant,
+    time::{Duration, Instant, SystemTime},
 };
 
 use parking_lot::{Condvar, Mutex};
 
 use super::{Site, noise};
-use crate::{Pausable, pause::obey_pauses_up_to, problem};
+use crate::{Pausable, Primary, pause::obey_pauses_up_to, problem, schedule::until_common_start};
 
 #[derive(Default)]
 struct Pod {
@@ -22,11 +23,13 @@ struct Pod {
     hangs: AtomicBool,
     has_ended: AtomicBool,
     steps: AtomicU64,
+    stops: AtomicU64,
 }
 
 impl Pausable for Pod {
     fn stop(&self, _: Instant) -> bool {
         *self.is_stopped.lock() = true;
+        self.stops.fetch_add(1, SeqCst);
         !self.hangs.load(SeqCst)
     }
 
@@ -139,4 +142,96 @@ fn a_pause_past_its_limit_ends_and_leaves_the_last_good_copy() {
     // The application has ended before a handover, so that needs no pause.
     replica.copy_last(&source).unwrap();
     assert_eq!(replica.read("a"), "1");
+}
+
+#[test]
+fn a_large_file_arrives_whole_after_writes_holes_growth_and_truncation() {
+    let (primary, source, _pod) = paused_primary();
+    primary.write("table", noise(3 << 20));
+    fs::hard_link(primary.path("table"), primary.path("twin")).unwrap();
+    let table = fs::File::options()
+        .write(true)
+        .open(primary.path("table"))
+        .unwrap();
+    let (replica, mut random) = (Site::new(), fastrand::Rng::with_seed(1));
+    let mut follower = replica.follow(&source);
+    for _ in 0..12 {
+        table.set_len(random.u64(1 << 20..4 << 20)).unwrap();
+        table
+            .write_all_at(&noise(random.usize(..40_000)), random.u64(..4 << 20))
+            .unwrap();
+        table
+            .write_all_at(&[0; 16_000], random.u64(..1 << 20))
+            .unwrap();
+        follower.copy_once().unwrap();
+        assert_eq!(replica.listing(), primary.listing());
+    }
+    assert_eq!(
+        fs::read_dir(primary.paths.store.join("shadows"))
+            .unwrap()
+            .count(),
+        1
+    );
+}
+
+#[test]
+fn followers_that_ask_together_share_their_pauses() {
+    let (primary, source, pod) = paused_primary();
+    let replicas = [(); 3].map(|()| Site::new());
+    let mut followers = replicas.each_ref().map(|replica| replica.follow(&source));
+    for number in 0..5 {
+        primary.write("a", number.to_string());
+        thread::scope(|scope| {
+            for follower in &mut followers {
+                scope.spawn(|| follower.copy_once().unwrap());
+            }
+        });
+        assert!(
+            replicas
+                .iter()
+                .all(|replica| replica.read("a") == number.to_string())
+        );
+    }
+    assert!(
+        pod.stops.load(SeqCst) < 15,
+        "each copy has had a pause of its own"
+    );
+
+    let (interval, early) = (Duration::from_mins(1), SystemTime::UNIX_EPOCH);
+    let start = early + until_common_start("files:7446", interval, early);
+    let late = start - Duration::from_millis(1);
+    assert_eq!(
+        late + until_common_start("files:7446", interval, late),
+        start
+    );
+}
+
+#[test]
+fn a_pause_that_would_be_too_long_is_not_begun() {
+    let primary = Site::new();
+    primary.order("pause", "true");
+    primary.write("table", noise(2 << 20));
+    let address = ([127, 0, 0, 1], 0).into();
+    let served = Primary::start_with(
+        primary.paths.clone(),
+        address,
+        None,
+        None,
+        Duration::from_nanos(10),
+    )
+    .unwrap();
+    let pod = Pod::beside(&primary);
+    let replica = Site::new();
+    let error = replica
+        .follow(&served.address().to_string())
+        .copy_once()
+        .unwrap_err();
+    let message = problem::message(&error);
+    assert!(
+        error.is::<problem::NoMoment>()
+            && message.contains("is not paused")
+            && message.contains("XFS or Btrfs"),
+        "{message}"
+    );
+    assert_eq!(pod.stops.load(SeqCst), 0);
 }

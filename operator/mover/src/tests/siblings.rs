@@ -110,8 +110,8 @@ impl Pausable for Pod {
 }
 
 #[test]
-fn a_replica_is_never_copied_ahead_of_its_leader() {
-    let ((primary, sources), follower) = (primary::<3>(), member::<3>());
+fn a_replica_is_never_copied_ahead_of_its_leader_to_either_of_two_followers() {
+    let ((primary, sources), follower, other) = (primary::<3>(), member::<3>(), member::<3>());
     let pods = primary.each_ref().map(|set| {
         set.site.order("pause", "true");
         let (pod, store) = (Pod::default(), set.site.paths.store.clone());
@@ -137,15 +137,24 @@ fn a_replica_is_never_copied_ahead_of_its_leader() {
             }
         });
         // A fence that has not yet taken its lock fails the first pauses.
-        let whole = (0..40).filter(|_| round(&follower, &sources).iter().all(Option::is_none));
+        let whole = (0..40).filter(|_| {
+            let beside = scope.spawn(|| round(&other, &sources));
+            [round(&follower, &sources), beside.join().unwrap()]
+                .concat()
+                .iter()
+                .all(Option::is_none)
+        });
         let copies: Vec<_> = whole
-            .map(|_| files(&follower).map(|text| text.parse::<u64>().unwrap()))
-            .take(3)
+            .flat_map(|_| {
+                [&follower, &other]
+                    .map(|member| files(member).map(|text| text.parse::<u64>().unwrap()))
+            })
+            .take(12)
             .collect();
         *is_over.lock() = true;
         copies
     });
-    assert_eq!(copies.len(), 3);
+    assert_eq!(copies.len(), 12);
     for [last, middle, leader] in copies {
         assert!(
             last <= middle && middle <= leader && leader <= last + 1,

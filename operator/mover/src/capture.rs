@@ -1,0 +1,245 @@
+//! The work before, in and after a pause that turns the volumes into a [`Moment`].
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, Read},
+    path::Path,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, ensure};
+use jiff::Timestamp;
+use rustic_core::{ReadSource, ReadSourceEntry};
+
+use crate::{
+    Paths,
+    at_rest::AtRest,
+    moment::{Captured, Moment, STORE_IS_FULL, Stored},
+    pause::Pause,
+    reader,
+    scan::{Scan, Unread},
+    shadow::{self, LARGE_BYTES, Shadows},
+    survey::Inode,
+};
+
+/// The entries that the list of a pause may have. They take about 250 MB.
+const MAX_ENTRIES: usize = 500_000;
+
+/// Each clone takes a descriptor. A pause reads the further files.
+const MAX_CLONES: usize = 512;
+
+/// The bytes that are spooled between two checks of the pause's limit.
+const SPOOL_STEP: u64 = 32 << 20;
+
+/// The capture of the files that the first pass of any follower has not sent.
+pub(crate) struct Capture<'a> {
+    paths: &'a Paths,
+    shadows: &'a mut Shadows,
+    /// The small files, one after the other, and their length.
+    spool: Arc<File>,
+    spooled: u64,
+    /// The content of each large file, which may have several names.
+    large: BTreeMap<Inode, Stored>,
+    clones: Vec<Cloned>,
+}
+
+struct Cloned {
+    of: Inode,
+    file: File,
+    size: u64,
+    ctime_at_rest: Option<Timestamp>,
+}
+
+fn is_unsent(entry: &ReadSourceEntry<Unread>, passes: &[AtRest]) -> bool {
+    passes.iter().any(|pass| !pass.has_sent(entry))
+}
+
+impl<'a> Capture<'a> {
+    pub(crate) fn new(paths: &'a Paths, shadows: &'a mut Shadows) -> Result<Self> {
+        let spool =
+            tempfile::tempfile_in(&paths.store).context("cannot write to the primary's store")?;
+        Ok(Self {
+            paths,
+            shadows,
+            spool: spool.into(),
+            spooled: 0,
+            large: BTreeMap::new(),
+            clones: Vec::new(),
+        })
+    }
+
+    /// Does the reads of a pause while the application runs, and updates the shadows. Fails as soon as the reads have taken `limit`.
+    pub(crate) fn rehearse(&mut self, passes: &[AtRest], limit: Duration) -> Result<()> {
+        // The first update of a shadow takes so long that much has changed again.
+        if passes.iter().any(AtRest::has_seen_much) && self.rehearse_once(passes, limit)? {
+            self.rehearse_once(passes, limit)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether a shadow was new.
+    fn rehearse_once(&mut self, passes: &[AtRest], limit: Duration) -> Result<bool> {
+        let check = |taken: Duration| {
+            ensure!(
+                taken < limit,
+                "listing the files and reading the changed files takes more than {} s; use `data.consistency: Snapshot`, a StorageClass with XFS or \
+                 Btrfs, or the database's own replication",
+                limit.as_secs()
+            );
+            Ok(())
+        };
+        // A pause neither syncs a file nor writes as much.
+        let (began, mut spared) = (Instant::now(), Duration::ZERO);
+        let (mut clones, mut has_new_shadow) = (0, false);
+        for entry in Scan::new(&self.paths.volumes, None).entries().flatten() {
+            let (taken, now) = (began.elapsed().saturating_sub(spared), Instant::now());
+            check(taken)?;
+            let Some(mut file) = entry
+                .open
+                .as_ref()
+                .map(|unread| &unread.file)
+                .filter(|_| is_unsent(&entry, passes))
+            else {
+                continue;
+            };
+            if entry.node.meta.size < LARGE_BYTES {
+                _ = io::copy(&mut file.by_ref().take(LARGE_BYTES), &mut io::sink());
+                continue;
+            }
+            // A write through `mmap` to a dirty page changes no time. After the sync, the next write does.
+            _ = file.sync_data();
+            let (found, synced) = (file.metadata()?, now.elapsed());
+            if self.shadows.current(&found).is_some() {
+                spared += synced;
+            } else if clones < MAX_CLONES
+                && shadow::clone(file, &self.paths.volumes.join(&entry.path), found.len()).is_some()
+            {
+                (clones, spared) = (clones + 1, spared + synced);
+            } else {
+                let (ctime, shadow) = (
+                    shadow::ctime_at_rest(&found),
+                    self.shadows.for_update(shadow::inode(&found))?,
+                );
+                has_new_shadow |= shadow.is_new();
+                let reading = shadow.update(file, found.len(), |reading| check(taken + reading))?;
+                shadow.ctime = ctime;
+                spared += now.elapsed().saturating_sub(reading);
+            }
+        }
+        Ok(has_new_shadow)
+    }
+
+    /// Lists the volumes in a pause, and keeps the content of each unsent file. The moment is complete after [`Self::finish`].
+    pub(crate) fn take(&mut self, passes: &[AtRest], pause: &Pause) -> Result<Moment> {
+        let scan = Scan::new(&self.paths.volumes, None);
+        let (mut entries, mut times) = (Vec::new(), Vec::new());
+        for mut entry in scan.entries().flatten() {
+            pause.check()?;
+            ensure!(
+                entries.len() < MAX_ENTRIES,
+                "a paused copy has at most {MAX_ENTRIES} files; use `data.consistency: Live`"
+            );
+            let (mut stored, mut ctime) = (None, entry.node.meta.ctime);
+            if let Some(unread) = entry.open.as_ref().filter(|_| is_unsent(&entry, passes)) {
+                let found = unread.file.metadata()?;
+                ctime = Some(reader::ctime(&found));
+                stored = Some(if found.len() < LARGE_BYTES {
+                    self.spool(&unread.file, pause)?
+                } else {
+                    self.keep_large(&unread.file, &found, &entry.path, pause)?
+                });
+                // The file was not synced, so a write through `mmap` may change no time. With another time, the next copy reads the file.
+                entry.node.meta.ctime = Some(Timestamp::now());
+            }
+            times.push(ctime);
+            entries.push(Captured {
+                path: entry.path,
+                node: entry.node,
+                stored,
+            });
+        }
+        for (entry, ctime) in entries.iter().zip(times) {
+            check_unchanged(&self.paths.volumes, entry, ctime)?;
+        }
+        Ok(Moment {
+            entries,
+            gaps: scan.gaps()?,
+        })
+    }
+
+    fn spool(&mut self, file: &File, pause: &Pause) -> Result<Stored> {
+        let start = self.spooled;
+        loop {
+            pause.check()?;
+            let step =
+                io::copy(&mut file.take(SPOOL_STEP), &mut &*self.spool).context(STORE_IS_FULL)?;
+            self.spooled += step;
+            if step < SPOOL_STEP {
+                return Ok(Stored::Spooled(self.spool.clone(), start..self.spooled));
+            }
+        }
+    }
+
+    fn keep_large(
+        &mut self,
+        file: &File,
+        found: &fs::Metadata,
+        path: &Path,
+        pause: &Pause,
+    ) -> Result<Stored> {
+        let (inode, size) = (shadow::inode(found), found.len());
+        if let Some(stored) = self.large.get(&inode) {
+            return Ok(stored.clone());
+        }
+        if let Some(shadow) = self.shadows.current(found) {
+            return Ok(Stored::Shadow(shadow.path.clone(), size));
+        }
+        let shadow = self.shadows.for_update(inode)?;
+        let may_clone = self.clones.len() < MAX_CLONES;
+        match may_clone
+            .then(|| shadow::clone(file, &self.paths.volumes.join(path), size))
+            .flatten()
+        {
+            // A clone syncs its file.
+            Some(file) => self.clones.push(Cloned {
+                of: inode,
+                file,
+                size,
+                ctime_at_rest: shadow::ctime_at_rest(found),
+            }),
+            None => _ = shadow.update(file, size, |_| pause.check())?,
+        }
+        let stored = Stored::Shadow(shadow.path.clone(), size);
+        self.large.insert(inode, stored.clone());
+        Ok(stored)
+    }
+
+    /// Updates the shadows from the clones, after the pause.
+    pub(crate) fn finish(self) -> Result<()> {
+        for clone in self.clones {
+            let shadow = self.shadows.of(clone.of).context("a clone has a shadow")?;
+            shadow.update(&clone.file, clone.size, |_| shadow::check_room(&clone.file))?;
+            shadow.ctime = clone.ctime_at_rest;
+        }
+        self.shadows.age();
+        Ok(())
+    }
+}
+
+/// The second proof of a pause, for a writer that holds no lock. Only a file has a `ctime` here.
+fn check_unchanged(volumes: &Path, entry: &Captured, ctime: Option<Timestamp>) -> Result<()> {
+    let is_unchanged = match fs::symlink_metadata(volumes.join(&entry.path)) {
+        Ok(found) if ctime.is_some() => ctime == Some(reader::ctime(&found)),
+        Ok(found) => entry.node.meta.mtime == Timestamp::try_from(found.modified()?).ok(),
+        // The path of a deep entry may be too long for a system call.
+        Err(error) => error.kind() != io::ErrorKind::NotFound,
+    };
+    ensure!(
+        is_unchanged,
+        "{} changed during the pause; if that lasts, restart or stop the pod that writes to the claim without the workload's fence",
+        entry.path.display()
+    );
+    Ok(())
+}
