@@ -1351,6 +1351,12 @@ spec:
                         busy:
                           description: Whether the last attempt failed only because the application keeps writing. A planned move still loses nothing.
                           type: boolean
+                        bytesPerDay:
+                          description: The bytes that this follower exchanges with the primary in a day, at the pace of up to two days and without its first copy.
+                          format: int64
+                          maximum: 9007199254740991
+                          minimum: 0
+                          type: integer
                         epoch:
                           description: The epoch at which the member got this role.
                           format: int64

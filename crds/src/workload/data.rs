@@ -162,6 +162,10 @@ pub struct CopyStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
     pub lag_seconds: Option<i64>,
+    /// The bytes that this follower exchanges with the primary in a day, at the pace of up to two days and without its first copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = MAX_SAFE_INTEGER))]
+    pub bytes_per_day: Option<i64>,
     /// Whether the last attempt failed only because the application keeps writing. A planned move still loses nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub busy: bool,

@@ -35,6 +35,8 @@ pub struct Follower {
     /// Whether this process has tried to put the files of a former primary into the store.
     has_seeded: bool,
     memory: Memory,
+    /// The bytes that this process has exchanged with primaries.
+    pub(crate) transferred: u64,
     pub(crate) pin: Arc<Pin>,
 }
 
@@ -52,6 +54,7 @@ impl Follower {
             has_inspected: false,
             has_seeded: false,
             memory: Memory::default(),
+            transferred: 0,
             pin: Arc::default(),
         })
     }
@@ -77,6 +80,9 @@ impl Follower {
     fn deliver(&mut self, is_last: bool, round: Option<&Round>) -> Result<Delivery> {
         self.inspect()?;
         self.release_replaced_files()?;
+        if let Some(bytes) = orders::volume_bytes(&self.paths) {
+            contain(|| self.store.fit_chunks(bytes))?;
+        }
         // The check of the primary's offer names the volume that this fails for.
         _ = apply::refill(&mut self.store, &self.paths.volumes);
         if let Err(error) = contain(|| self.seed()) {
@@ -85,7 +91,16 @@ impl Follower {
                 "cannot reuse the files of this former primary, so the first copy sends them"
             );
         }
-        contain(|| transfer(&self.store, &self.source, &self.paths, is_last, round))
+        contain(|| {
+            transfer(
+                &self.store,
+                &self.source,
+                &self.paths,
+                is_last,
+                round,
+                &mut self.transferred,
+            )
+        })
     }
 
     /// Fetches this mover's part of a round, and restores it once the siblings have their parts.

@@ -21,6 +21,7 @@ mod arguments;
 mod at_rest;
 mod attributes;
 mod backend;
+mod cache;
 mod capture;
 mod cipher;
 mod content;

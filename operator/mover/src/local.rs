@@ -84,7 +84,7 @@ impl Files for Local {
 
     fn write(&self, kind: FileType, id: &Id, content: &[Bytes]) -> Result<()> {
         let (path, drafts) = (self.path(kind, id), self.0.join(DRAFTS));
-        if path.try_exists()? {
+        if kind != FileType::Config && path.try_exists()? {
             return Ok(());
         }
         disk::create_directory(&drafts)?;

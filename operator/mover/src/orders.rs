@@ -36,6 +36,11 @@ pub(crate) fn unused_discard(paths: &Paths, used: Option<u64>) -> Option<u64> {
     epoch.filter(|_| epoch != used)
 }
 
+/// The size of the claims of the largest set.
+pub(crate) fn volume_bytes(paths: &Paths) -> Option<u64> {
+    read(paths, "bytes")?.trim().parse().ok()
+}
+
 /// Whether the application is paused for each copy.
 pub(crate) fn pauses(paths: &Paths) -> bool {
     read(paths, "pause").is_some()

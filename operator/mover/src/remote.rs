@@ -9,6 +9,7 @@ use rustic_core::{Credentials, FileType, Id, ReadSource, Repository, repofile::S
 
 use crate::{
     backend::{self, Files},
+    cache,
     link::Link,
     problem::of_rustic,
     protocol::{Call, Range, Reply, Request},
@@ -34,16 +35,21 @@ where
 
 /// The repository of the follower that has sent `request`.
 pub(crate) fn open(link: &Arc<Link>, request: &Request) -> Result<Target> {
-    backend::repository(Remote::new(link.clone()))?
-        .open(&Credentials::Masterkey(request.key.clone()))
-        .and_then(Repository::to_indexed_ids)
-        .map_err(of_rustic)
+    backend::repository(Remote {
+        caches: true,
+        ..Remote::new(link.clone())
+    })?
+    .open(&Credentials::Masterkey(request.key.clone()))
+    .and_then(Repository::to_indexed_ids)
+    .map_err(of_rustic)
 }
 
 pub(crate) struct Remote {
     link: Arc<Link>,
     /// Whether every call so far had its reply. The lock gives each call the link until its reply.
     in_step: Mutex<bool>,
+    /// Whether it reads no data, and so keeps all that it reads of the index and the packs.
+    caches: bool,
 }
 
 impl Remote {
@@ -51,6 +57,7 @@ impl Remote {
         Self {
             link,
             in_step: Mutex::new(true),
+            caches: false,
         }
     }
 
@@ -74,14 +81,22 @@ impl Files for Remote {
     }
 
     fn read(&self, kind: FileType, id: &Id, range: Option<Range>) -> Result<Vec<u8>> {
-        self.call(
+        let is_cached = self.caches && matches!(kind, FileType::Index | FileType::Pack);
+        if let Some(content) = is_cached.then(|| cache::get(id, range)).flatten() {
+            return Ok(content);
+        }
+        let content = self.call(
             &Call::Read {
                 kind,
                 id: *id,
                 range,
             },
             &[],
-        )
+        )?;
+        if is_cached {
+            cache::put(id, range, &content);
+        }
+        Ok(content)
     }
 
     fn write(&self, kind: FileType, id: &Id, content: &[Bytes]) -> Result<()> {

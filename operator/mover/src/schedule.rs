@@ -237,7 +237,7 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
         if status.age.map(|age| age.as_of) != as_of {
             status.age = as_of.map(Age::since);
         }
-        status.older = follower.older();
+        (status.older, status.transferred) = (follower.older(), follower.transferred);
         status.is_busy = error.is_some_and(anyhow::Error::is::<problem::NoMoment>)
             || gaps.is_some_and(|gaps| gaps.is_busy) && !follower.lacks_unreadable_file();
         status.has_diverged = match error.and_then(problem::cause) {

@@ -69,6 +69,8 @@ pub(crate) struct Status {
     /// The message of the last attempt, if it failed.
     pub problem: Option<String>,
     pub older: Vec<Listed>,
+    /// The bytes of all copies so far, in both directions.
+    pub transferred: u64,
     /// Wakes a follower. The channel holds one request, so further requests coalesce.
     pub trigger: Option<SyncSender<()>>,
     /// The orders of a primary that copies from snapshots.
@@ -183,6 +185,14 @@ pub(crate) fn metrics(status: &Status) -> String {
             "hanse_copy_age_seconds",
             "Time since the restored copy was requested.",
             format!(" {age:.6}"),
+        );
+    }
+    if status.transferred > 0 {
+        let help = "The bytes that this process has exchanged with primaries.";
+        gauge(
+            "hanse_copy_transferred_bytes",
+            help,
+            format!(" {}", status.transferred),
         );
     }
     if let Some(epoch) = status.handover {

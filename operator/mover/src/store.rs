@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use aes256ctr_poly1305aes::{Aes256CtrPoly1305Aes, aead::Aead};
 use anyhow::{Result, anyhow};
 use rustic_core::{
-    BackupOptions, Credentials, FileType, Id, IndexedFullStatus, IndexedIdsStatus, KeyOptions,
-    OpenStatus, ParentOptions, ReadSource, Repository,
+    BackupOptions, ConfigOptions, Credentials, FileType, Id, IndexedFullStatus, IndexedIdsStatus,
+    KeyOptions, OpenStatus, ParentOptions, ReadSource, Repository,
     repofile::{Chunker, ConfigFile, KeyFile, MasterKey, SnapshotFile},
 };
 
@@ -31,8 +31,14 @@ const NONCE_BYTES: usize = 16;
 const FORMAT_VERSION: u32 = 2;
 /// An irreducible polynomial of degree 53. restic requires it in a config, but chunks of a fixed size do not use it.
 const POLYNOMIAL: u64 = 0x003D_A335_8B4D_C173;
-/// The mean size of restic's chunks. A fixed size suits files that change in place or grow, and costs no rolling hash.
+/// The largest chunk, which is the mean size of restic's chunks. A fixed size suits files that change in place or grow, and costs no rolling hash.
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;
+/// The smallest chunk. A changed page of a database sends its whole chunk.
+const FINE_CHUNK_BYTES: usize = 64 << 10;
+/// The chunks of full volumes. The index of a copy then takes about 30 MB.
+const MAX_CHUNKS: u64 = 1 << 19;
+/// A new size of chunks sends each changed file whole once, so the size grows only by this factor or more.
+const COARSER_BY: usize = 4;
 /// A primary holds about six packs for each follower, 48 MiB.
 const PACK_BYTES: u32 = 8 << 20;
 /// The fastest regular level of zstd.
@@ -46,6 +52,8 @@ pub(crate) struct Store {
     directory: PathBuf,
     pub files: Local,
     state: State,
+    /// The size of the chunks in a new repository.
+    chunk_bytes: usize,
 }
 
 impl Store {
@@ -58,7 +66,35 @@ impl Store {
             directory: directory.to_owned(),
             files,
             state: state::load(directory)?,
+            chunk_bytes: CHUNK_BYTES,
         })
+    }
+
+    /// Chooses the smallest chunks that volumes of this size allow. An existing repository only gets larger chunks.
+    pub(crate) fn fit_chunks(&mut self, volume_bytes: u64) -> Result<()> {
+        let least = usize::try_from(volume_bytes.div_ceil(MAX_CHUNKS)).unwrap_or(CHUNK_BYTES);
+        self.chunk_bytes = least
+            .clamp(FINE_CHUNK_BYTES, CHUNK_BYTES)
+            .next_power_of_two();
+        let mut repository = self.repository()?;
+        if repository
+            .config()
+            .chunk_size
+            .is_some_and(|bytes| bytes * COARSER_BY <= self.chunk_bytes)
+        {
+            let mut options = ConfigOptions::default();
+            options.set_chunk_size = Some(
+                self.chunk_bytes
+                    .to_string()
+                    .parse()
+                    .map_err(|why: String| anyhow!(why))?,
+            );
+            repository
+                .apply_config(&options)
+                .map_err(of_rustic)
+                .map_err(of_store)?;
+        }
+        Ok(())
     }
 
     pub(crate) fn state(&self) -> State {
@@ -80,7 +116,7 @@ impl Store {
     pub(crate) fn repository(&self) -> Result<Repository<OpenStatus>> {
         let open = || {
             if self.files.list(FileType::Config)?.is_empty() {
-                return create(&self.files);
+                return create(&self.files, self.chunk_bytes);
             }
             open_existing(self.files.clone())
         };
@@ -141,7 +177,7 @@ where
 }
 
 /// Writes the config last, so that an interrupted creation starts again.
-fn create(files: &Local) -> Result<Repository<OpenStatus>> {
+fn create(files: &Local, chunk_bytes: usize) -> Result<Repository<OpenStatus>> {
     for (id, _) in files.list(FileType::Key)? {
         files.remove(FileType::Key, &id)?;
     }
@@ -150,7 +186,7 @@ fn create(files: &Local) -> Result<Repository<OpenStatus>> {
     files.write(FileType::Key, &id_of(&key_file), &[key_file.into()])?;
     let config = ConfigFile {
         chunker: Some(Chunker::FixedSize),
-        chunk_size: Some(CHUNK_BYTES),
+        chunk_size: Some(chunk_bytes),
         compression: Some(COMPRESSION),
         datapack_size: Some(PACK_BYTES),
         datapack_growfactor: Some(0),

@@ -33,6 +33,7 @@ pub(crate) fn transfer(
     paths: &Paths,
     is_last: bool,
     round: Option<&Round>,
+    transferred: &mut u64,
 ) -> Result<Delivery> {
     let secret = handshake::read_secret(&paths.secret_file)?;
     let stream = net::dial(source)
@@ -74,7 +75,7 @@ pub(crate) fn transfer(
     };
     let as_of = round.map_or_else(SystemTime::now, |round| round.as_of);
     link.send(&request, &[]).context(Cause::Interrupted)?;
-    let (snapshot, position, gaps) = serve(&link, &store.files)?;
+    let (snapshot, position, gaps) = serve(&link, &store.files, transferred)?;
     Ok(Delivery {
         copy: Received {
             dataset,
@@ -88,9 +89,14 @@ pub(crate) fn transfer(
 }
 
 /// Answers calls until the primary names the complete snapshot, its position and its gaps.
-fn serve(link: &Link, files: &Local) -> Result<(Id, Option<Position>, Gaps)> {
+fn serve(
+    link: &Link,
+    files: &Local,
+    transferred: &mut u64,
+) -> Result<(Id, Option<Position>, Gaps)> {
     loop {
         let (call, body) = link.receive(CALL_PATIENCE).context(Cause::Interrupted)?;
+        *transferred += body.len() as u64;
         let answer = match call {
             Call::List { kind } => Ok(serde_json::to_vec(
                 &files.list(kind).map_err(problem::of_store)?,
@@ -125,6 +131,7 @@ fn serve(link: &Link, files: &Local) -> Result<(Id, Option<Position>, Gaps)> {
             Ok(body) => (Ok(()), Bytes::from(body)),
             Err(error) => (Err(problem::message(&error)), Bytes::new()),
         };
+        *transferred += body.len() as u64;
         link.send(&reply, &[body]).context(Cause::Interrupted)?;
     }
 }

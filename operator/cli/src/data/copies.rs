@@ -36,6 +36,8 @@ struct Row<'a> {
     /// The state of a member's current copy, or the reason for an older copy.
     kind: String,
     files: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bytes_per_day: Option<i64>,
 }
 
 pub(crate) async fn copies(
@@ -57,6 +59,7 @@ fn rows(data: &DataStatus) -> Vec<Row<'_>> {
             member: &copy.member,
             kind: format!("{:?}", copy.state),
             files: None,
+            bytes_per_day: copy.bytes_per_day,
         });
     }
     let of_followers = data.copies.iter().map(|copy| (&copy.member, &copy.older));
@@ -66,6 +69,7 @@ fn rows(data: &DataStatus) -> Vec<Row<'_>> {
             member,
             kind: older.reason.clone(),
             files: Some(older.files),
+            bytes_per_day: None,
         }));
     }
     rows.sort_by_key(|row| Reverse(row.as_of));
@@ -81,7 +85,10 @@ fn render(rows: &[Row<'_>], paint: Paint) -> String {
             Cell::new(clean(&row.kind)),
             Cell::or_dash(row.files),
         ];
-        table.row(cells, String::new());
+        let traffic = row
+            .bytes_per_day
+            .map(|bytes| format!("transfers {} MB a day", (bytes + 999_999) / 1_000_000));
+        table.row(cells, traffic.unwrap_or_default());
     }
     table.render(paint)
 }

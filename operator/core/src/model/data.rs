@@ -234,6 +234,9 @@ pub struct CopyReport {
     /// The position before which this primary has removed its log.
     #[serde(skip_serializing_if = "is_default")]
     pub log_start: u64,
+    /// The bytes that copying takes in a day at its recent pace; 0 until that is known.
+    #[serde(skip_serializing_if = "is_default")]
+    pub bytes_per_day: u64,
     /// The older copies in this member's store, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub older: Vec<OlderCopy>,
@@ -295,6 +298,7 @@ impl CopyReport {
             refuses_primary: volumes.refuses_primary,
             awaits_owner: volumes.awaits_owner,
             reaches_primary: volumes.reaches_primary,
+            bytes_per_day: self.bytes_per_day.saturating_add(volumes.bytes_per_day),
             older: volumes.older,
             ..self
         }

@@ -112,6 +112,7 @@ fn copy(
         epoch: count(host.epoch.0),
         lag_seconds: as_of.map(|it| (now.0.as_second() - it.as_second()).max(0)),
         as_of: as_of.map(Time),
+        bytes_per_day: (report.bytes_per_day > 0).then(|| count(report.bytes_per_day)),
         busy: report.is_busy && !is_diverged,
         message,
         older: older_copies(&report),

@@ -203,3 +203,27 @@ fn a_former_primary_is_not_sent_its_own_files() {
         assert_eq!(former.listing(), successor.listing());
     }
 }
+
+#[test]
+fn a_small_volume_sends_small_chunks_until_it_has_grown() {
+    let (primary, replica) = (Site::new(), Site::new());
+    primary.write("table", noise(4 * CHUNK_BYTES));
+    let table = File::options()
+        .write(true)
+        .open(primary.path("table"))
+        .unwrap();
+    let mut follower = replica.follow(&primary.serve());
+    let mut kibibytes_of_a_page = |volume_bytes: u64| {
+        replica.order("bytes", &volume_bytes.to_string());
+        let mut before = 0;
+        for _ in 0..2 {
+            table.write_all_at(&noise(8 << 10), 0).unwrap();
+            before = follower.transferred;
+            follower.copy_once().unwrap();
+        }
+        assert_eq!(replica.listing(), primary.listing());
+        (follower.transferred - before) >> 10
+    };
+    let sent = [10 << 30, 64 << 30, 1 << 40].map(&mut kibibytes_of_a_page);
+    assert_eq!(sent.map(|kibibytes| kibibytes / 64), [1, 1, 16], "{sent:?}");
+}

@@ -44,6 +44,8 @@ pub struct Sample {
     pub log: LogSample,
     /// The older copies in a mover's store.
     pub older: Vec<OlderCopy>,
+    /// The bytes that a mover has exchanged with primaries since its start.
+    pub transferred: u64,
 }
 
 /// The gauges of a database about its log and its synchronous set.
@@ -83,6 +85,7 @@ impl Probe {
                 sealed: of_log("sealed").map(Epoch),
             },
             older: older_copies(metrics),
+            transferred: whole(Some("hanse_copy_transferred_bytes")).unwrap_or(0),
             age: duration(self.age),
             position: whole(self.position).unwrap_or(0),
             timeline: whole(self.timeline).unwrap_or(0),
@@ -119,6 +122,7 @@ impl Sample {
         self.refuses_primary |= other.refuses_primary;
         self.awaits_owner |= other.awaits_owner;
         self.is_busy |= other.is_busy;
+        self.transferred = self.transferred.saturating_add(other.transferred);
         self.older.retain_mut(|own| {
             let same = other.older.iter().filter(|copy| copy.is_same_as(own));
             let nearest = same.min_by_key(|copy| copy.as_of.abs_diff(own.as_of));

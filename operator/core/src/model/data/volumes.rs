@@ -186,7 +186,7 @@ pub(super) fn obey(object: &mut Value, site: &Site<'_>, orders: &Orders) {
     }
 }
 
-fn settings(site: &Site<'_>) -> [(&'static str, Option<String>); 4] {
+fn settings(site: &Site<'_>) -> [(&'static str, Option<String>); 5] {
     let spec = site.spec;
     let keep = spec.data.as_ref().map(|rules| rules.keep);
     let keep = keep.filter(|keep| *keep != Retention::default());
@@ -195,7 +195,14 @@ fn settings(site: &Site<'_>) -> [(&'static str, Option<String>); 4] {
         .iter()
         .map(|set| mover::local_address(set, site.key))
         .collect();
+    let sizes = sets.iter().map(|set| {
+        set.claims
+            .iter()
+            .filter_map(Claim::bytes)
+            .fold(0, u64::saturating_add)
+    });
     [
+        ("bytes", sizes.max().map(|bytes| bytes.to_string())),
         ("pause", spec.pauses_for_copies().then(|| "true".to_owned())),
         ("keep", keep.map(|keep| json!(keep).to_string())),
         (

@@ -1,5 +1,6 @@
 //! The state of the copies of data in this member, from the metrics of their pods.
 
+mod pace;
 mod parts;
 pub(crate) mod start;
 
@@ -12,7 +13,7 @@ use hanse_core::{
 };
 use tokio::time::Instant;
 
-use self::start::Start;
+use self::{pace::Pace, start::Start};
 use crate::realize::build::verify::Verified;
 
 /// Shorter than the time after which `PostgreSQL` forgets the last message of a lost primary.
@@ -75,6 +76,7 @@ pub(crate) struct Watched {
     /// Whether the placement's objects are ready.
     is_ready: bool,
     pub(crate) start: Start,
+    pace: Pace,
     failures: u32,
     refuses_writes: bool,
     /// Whether the database needs no barrier of its former role any more.
@@ -186,6 +188,7 @@ impl Watched {
             polled_results: 0,
             is_ready: true,
             start: Start::default(),
+            pace: Pace::default(),
             failures: 0,
             refuses_writes: false,
             has_taken_role: false,
@@ -340,6 +343,12 @@ impl Watched {
         self.copy.is_busy = sample.is_busy;
         self.copy.log_start = sample.log.start;
         self.copy.older = sample.older;
+        if matches!(self.target.role, Role::Follower { .. }) && sample.age.is_some() {
+            // A database receives its log, and a mover has no position.
+            self.pace
+                .note(began, sample.position.saturating_add(sample.transferred));
+            self.copy.bytes_per_day = self.pace.bytes_per_day();
+        }
         match self.target.role {
             Role::Source => {
                 self.copy.complete_for = self.refuses_writes.then_some(self.target.epoch);
@@ -393,6 +402,7 @@ impl Watched {
         let state = |copy: &CopyReport| CopyReport {
             as_of_ms: copy.as_of_ms.map(|_| 0),
             position: 0,
+            bytes_per_day: 0,
             ..copy.clone()
         };
         // The time of one copy varies by milliseconds from poll to poll.
