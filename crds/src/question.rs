@@ -24,6 +24,8 @@ pub enum Question {
     },
     /// Lost members and the impact of each loss.
     Outages {},
+    /// The steps of the last moves and failovers of `Single` workloads.
+    Moves {},
     /// Whether the operator has its RBAC permissions, and whether the voters reach each other.
     Check {},
     /// Progress of the drain of this cluster's member.
@@ -76,6 +78,7 @@ impl Question {
             Self::Explain { .. }
             | Self::History { .. }
             | Self::Outages {}
+            | Self::Moves {}
             | Self::Offers { .. }
             | Self::Standards {}
             | Self::Usage { .. } => true,

@@ -3,7 +3,11 @@
 use std::time::Duration;
 
 use clap::Args;
-use hanse_core::{data::lost_writes, inquiry::Answer, state::Outage};
+use hanse_core::{
+    data::lost_writes,
+    inquiry::{Answer, Move},
+    state::Outage,
+};
 use hanse_crds::Question;
 use kube::Client;
 
@@ -21,6 +25,9 @@ use crate::{
 /// time, from its last contact with the member.
 #[derive(Debug, Args)]
 pub(crate) struct Outages {
+    /// Show the steps of the last planned moves and failovers of your `Single` workloads instead. Only the leader that measured them has them.
+    #[arg(long)]
+    steps: bool,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
@@ -34,11 +41,53 @@ pub(crate) async fn run(
     outages: &Outages,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let answer = question::ask(client, &outages.asking, &Question::Outages {}).await?;
-    let Answer::Lost { outages: lost } = answer else {
-        return Err(question::other_answer());
+    let asked = if outages.steps {
+        Question::Moves {}
+    } else {
+        Question::Outages {}
     };
-    streams.answer(&lost, outages.output, render)
+    match question::ask(client, &outages.asking, &asked).await? {
+        Answer::Lost { outages: lost } => streams.answer(&lost, outages.output, render),
+        Answer::Moved { moves } => streams.answer(&moves, outages.output, |moves, paint| {
+            render_steps(moves, paint)
+        }),
+        _ => Err(question::other_answer()),
+    }
+}
+
+fn render_steps(moves: &[Move], paint: Paint) -> String {
+    if moves.is_empty() {
+        return "this leader has seen no move of a Single yet\n".to_owned();
+    }
+    let mut table = Table::new(&[
+        "TIME", "WORKLOAD", "FROM", "TO", "KIND", "STOP", "HANDOVER", "START", "TOTAL",
+    ]);
+    for done in moves {
+        let mut cells = vec![
+            Cell::new(time(done.time_ms)),
+            Cell::new(format!(
+                "{}/{}",
+                done.workload.namespace, done.workload.name
+            )),
+            Cell::new(&done.from),
+            Cell::new(&done.to),
+            Cell::new(if done.is_failover {
+                "failover"
+            } else {
+                "planned"
+            }),
+        ];
+        let steps = [done.stop_ms, done.handover_ms, done.start_ms];
+        let total = steps.into_iter().fold(0, u64::saturating_add);
+        cells.extend(
+            steps
+                .into_iter()
+                .chain([total])
+                .map(|step| Cell::new(seconds(step))),
+        );
+        table.row(cells, String::new());
+    }
+    table.render(paint)
 }
 
 fn render(outages: &Vec<Outage>, paint: Paint) -> String {

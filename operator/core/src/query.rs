@@ -3,5 +3,6 @@
 pub mod checkup;
 pub mod inquiry;
 pub mod inspection;
+pub(crate) mod moves;
 pub mod offers;
 pub mod trial;

@@ -33,6 +33,7 @@ mod leader_state;
 mod lookups;
 mod marked;
 mod metrics;
+mod moves;
 mod relay;
 mod seat;
 mod session;

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
+pub use super::moves::Move;
 use crate::{
     audit_report::AuditReport,
     certificate::Certificate,
@@ -43,6 +44,8 @@ pub enum Question {
     },
     /// The last losses of members, and their cost.
     Outages,
+    /// The steps of the last moves and failovers of the owner's `Single` workloads.
+    Moves,
     /// How far the drain of the asking member has come.
     Drain,
     /// The vouchers for a member.
@@ -130,6 +133,11 @@ pub enum Answer {
     Lost {
         /// The oldest first.
         outages: Vec<Outage>,
+    },
+    /// To [`Question::Moves`].
+    Moved {
+        /// The oldest first.
+        moves: Vec<Move>,
     },
     /// To [`Question::Drain`].
     Drained {
@@ -258,6 +266,8 @@ pub fn reply(
         Question::Outages => Answer::Lost {
             outages: state.outages_for(owner),
         },
+        // Only a leader's clock measures moves.
+        Question::Moves => Answer::Moved { moves: Vec::new() },
         Question::Drain => {
             drain(state, soft, asker).map_or_else(stranger, |drain| Answer::Drained { drain })
         }

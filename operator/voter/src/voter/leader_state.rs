@@ -21,6 +21,7 @@ use tracing::{info, warn};
 use super::{
     feed::Feed,
     hosts::{Hosts, Relayed},
+    moves::Moves,
 };
 use crate::replicate::ledger::Ledger;
 
@@ -49,6 +50,8 @@ pub(super) struct LeaderState {
     unmanaged: Mutex<BTreeSet<MemberName>>,
     /// What members last reported of what they can still run. It outlives a member's stream, and ends with the term.
     capacities: RwLock<Capacities>,
+    /// The steps of the moves that this process has led.
+    pub(super) moves: Mutex<Moves>,
     /// What members are told.
     pub(super) feed: Feed,
     /// The members' streams, and what they are asked to try.
@@ -76,6 +79,7 @@ impl LeaderState {
             observations: RwLock::default(),
             unmanaged: Mutex::default(),
             capacities: RwLock::default(),
+            moves: Mutex::default(),
             feed: Feed::default(),
             hosts: Hosts::default(),
             relayed: Relayed::default(),
@@ -223,6 +227,11 @@ impl LeaderState {
             ..SoftState::of_all_heard(&observations, &capacities)
         };
         match serde_json::from_slice(question) {
+            Ok(inquiry::Question::Moves) if let Some(member) = state.members.get(asker) => {
+                Reply::Answer(Answer::Moved {
+                    moves: self.moves.lock().of(&member.owner),
+                })
+            }
             Ok(question) => inquiry::reply(&state, soft, &standing.shortages, asker, &question),
             Err(error) => Reply::Answer(Answer::Refused {
                 reason: format!("the leader cannot read the question: {error}"),
@@ -236,6 +245,7 @@ impl LeaderState {
         self.change_standing(|standing| *standing = Standing::default());
         *self.capacities.write() = Capacities::default();
         self.unmanaged.lock().clear();
+        self.moves.lock().end_term();
     }
 
     /// Notified of every change of `standing`.

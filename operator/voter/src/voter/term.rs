@@ -142,6 +142,12 @@ impl<'a> Term<'a> {
             warn!(member = %member, "member lost: its lease expired");
             self.note_away(member);
             self.failovers.lost(member, now);
+            let heard = self.leader.state.lessor(|lessor| lessor.last_heard(member));
+            self.leader
+                .state
+                .moves
+                .lock()
+                .lost(member, heard.unwrap_or(now), now);
         }
         self.propose(Command::ExpireLeases { leases: due })
             .await
@@ -289,6 +295,12 @@ impl<'a> Term<'a> {
         });
         self.leader.state.set_observations(&observations);
         self.failovers.follow(now, &state, reports);
+        let now_ms = self.leader.ledger().now_ms();
+        self.leader
+            .state
+            .moves
+            .lock()
+            .follow(now, now_ms, &state, reports);
         self.note_costs(&state).await?;
         let soft = SoftState {
             observations: &observations,
@@ -355,6 +367,7 @@ impl<'a> Term<'a> {
             self.leader.metrics.count(changes);
             let now = self.leader.state.now();
             self.failovers.placed(now, state, changes);
+            self.leader.state.moves.lock().placed(now, state, changes);
         }
         Ok(())
     }

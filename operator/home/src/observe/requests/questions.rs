@@ -286,6 +286,7 @@ fn read(text: &str, member: &MemberName, known: &Known<'_>) -> Result<Unsealed, 
             Ok(inquiry::Question::History { workload })
         }
         Question::Outages {} => Ok(inquiry::Question::Outages),
+        Question::Moves {} => Ok(inquiry::Question::Moves),
         Question::Check {} | Question::Submit { .. } => {
             Err("this is no question for the leader".to_owned())
         }
