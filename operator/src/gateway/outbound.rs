@@ -7,13 +7,14 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt as _, stream::FuturesUnordered};
+use futures::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use hanse_core::{
     gateway::{Entry, Table, client_hash},
     id::MemberName,
 };
 use parking_lot::Mutex;
 use tokio::{
+    io::{Interest, Ready},
     net::{TcpListener, TcpStream},
     sync::{Semaphore, watch},
     task::JoinHandle,
@@ -38,6 +39,10 @@ const MAX_OUTSIDERS: usize = 16_384;
 /// The time after which the next host is tried as well: three round trips between continents.
 const NEXT_HOST_AFTER: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A new connection to a `Single` without a pod waits this long, which outlasts a planned move. It calls the host again at this interval.
+const HELD_FOR: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 20 });
+const CALL_AGAIN: Duration = Duration::from_millis(250);
 
 /// The least time between two warnings of one listener.
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -78,6 +83,12 @@ struct Target {
     request: Request,
     unknown_callers: Arc<UnknownCallers>,
     warned: Mutex<Option<Instant>>,
+}
+
+/// The other end of a connection.
+enum Reached {
+    Pod(TcpStream),
+    Host(MemberName, Box<Tunnel>),
 }
 
 impl Listeners {
@@ -211,23 +222,84 @@ impl Target {
             .get(service)
             .map(|shared| shared.balance.has_affinity);
         let client = (has_affinity == Some(true)).then(|| client_hash(caller));
-        // kube-proxy may still send connections here when a local pod has become ready.
-        let port = self.request.port.as_deref().unwrap_or_default();
-        let backends = slot.backends(service, port).await;
-        if let Some(local) = self.router.connect(backends, client).await {
-            count(Outcome::Forwarded);
-            return relay_locally(pod, local).await;
+        let mut reached = Box::pin(self.reach(client)).await;
+        let is_single = slot
+            .current()
+            .view
+            .services
+            .get(service)
+            .is_some_and(|shared| shared.is_single);
+        if reached.is_none()
+            && is_single
+            && let Ok(_held) = self.slot.held.try_acquire()
+        {
+            reached = Box::pin(timeout(HELD_FOR, self.hold(&pod, client)))
+                .await
+                .ok()
+                .flatten();
         }
-        let Ok(Some((host, tunnel))) =
-            Box::pin(timeout(CONNECT_TIMEOUT, self.call_any(client))).await
-        else {
-            count(Outcome::Unreachable);
-            self.warn("no other member took the connection");
-            return reset(pod);
+        match reached {
+            Some(Reached::Pod(local)) => {
+                count(Outcome::Forwarded);
+                relay_locally(pod, local).await;
+            }
+            Some(Reached::Host(host, tunnel)) => {
+                count(Outcome::Forwarded);
+                let withdrawn = slot.withdrawn(|table| table.view.keeps_outbound(service, &host));
+                relay(pod, tunnel, withdrawn).await;
+            }
+            None => {
+                count(Outcome::Unreachable);
+                self.warn("no other member took the connection");
+                reset(pod);
+            }
+        }
+    }
+
+    /// One attempt. kube-proxy may still send connections here when a local pod has become ready.
+    async fn reach(&self, client: Option<usize>) -> Option<Reached> {
+        let (mut slot, service) = (self.slot.clone(), &self.request.service);
+        let backends = slot
+            .backends(service, self.request.port.as_deref().unwrap_or_default())
+            .await;
+        if let Some(local) = self.router.connect(backends, client).await {
+            return Some(Reached::Pod(local));
+        }
+        let hosts = |table: &Table| {
+            table
+                .view
+                .services
+                .get(service)
+                .filter(|it| it.is_single)
+                .map(|it| (it.is_here, it.hosts.clone()))
         };
-        count(Outcome::Forwarded);
-        let withdrawn = slot.withdrawn(|table| table.view.keeps_outbound(service, &host));
-        relay(pod, tunnel, withdrawn).await;
+        let called = hosts(&slot.current());
+        tokio::select! {
+            call = timeout(CONNECT_TIMEOUT, self.call_any(client)) => call.ok()?.map(|(host, tunnel)| Reached::Host(host, tunnel)),
+            // The former host of a `Single` would answer late, or never.
+            () = slot.withdrawn(|table| hosts(table) == called) => None,
+        }
+    }
+
+    /// Tries until a pod takes the connection. The request of a `caller` that has given up must not arrive late.
+    async fn hold(&self, caller: &TcpStream, client: Option<usize>) -> Option<Reached> {
+        let has_left = || {
+            !matches!(
+                caller.ready(Interest::READABLE).now_or_never(),
+                None | Some(Ok(Ready::READABLE))
+            )
+        };
+        let mut tables = self.slot.table.clone();
+        while !has_left() {
+            tables.mark_unchanged();
+            if let Some(reached) = self.reach(client).await {
+                return (!has_left()).then_some(reached);
+            }
+            if let Ok(changed) = timeout(CALL_AGAIN, tables.changed()).await {
+                changed.ok()?;
+            }
+        }
+        None
     }
 
     fn entry(&self, caller: IpAddr) -> Entry {

@@ -47,6 +47,8 @@ pub(super) struct Slot {
     pub(super) table: watch::Receiver<Arc<Table>>,
     /// Its calls to other gateways that are not answered yet.
     pub(super) calls: Arc<Semaphore>,
+    /// Its connections that wait for a `Single`. They leave half of its connections to its other Services.
+    pub(super) held: Arc<Semaphore>,
     connections: Arc<Semaphore>,
 }
 
@@ -68,6 +70,7 @@ impl Slot {
         Self {
             table,
             calls: Semaphore::new(MAX_TENANT_CALLS).into(),
+            held: Semaphore::new(MAX_TENANT_CONNECTIONS / 2).into(),
             connections: Semaphore::new(MAX_TENANT_CONNECTIONS).into(),
         }
     }

@@ -182,6 +182,19 @@ async fn connections_to_the_former_host_of_a_single_are_reset() {
 }
 
 #[tokio::test]
+async fn a_new_connection_waits_while_a_single_moves() {
+    let (mut caller, mut new) = (Node::start(1, &[1; 32]), Node::start(3, &[3; 32]));
+    caller.apply(caller.table(&[&new], &[], None));
+    let mut socket = TcpStream::connect(caller.entry).await.unwrap();
+    while caller.router.metrics.open.get() == 0 {
+        tokio::task::yield_now().await;
+    }
+    new.apply(new.table(&[&caller], &[], Some(backend(3).await)));
+    caller.apply(caller.table(&[&new], &[&new], None));
+    assert_eq!(socket.read_u8().await.unwrap(), 3);
+}
+
+#[tokio::test]
 async fn two_hosts_share_the_connections() {
     let (mut caller, first) = pair().await;
     let mut second = Node::start(3, &[3; 32]);
