@@ -10,6 +10,7 @@
 mod clients;
 mod cloudnative_pg;
 mod decision;
+mod demotion;
 mod driver;
 mod guard;
 mod in_place;

@@ -161,7 +161,7 @@ fn weakens_quorum(cluster: &Json) -> Option<&'static str> {
 
 fn endpoint(spec: &WorkloadSpec, _: &WorkloadKey) -> (String, Value) {
     let name = clusters(spec).next().map_or("", |it| &it.name);
-    let labels = json!({"cnpg.io/cluster": name, "cnpg.io/instanceRole": "primary"});
+    let labels = json!({"cnpg.io/cluster": name, routing::INSTANCE_ROLE_LABEL: "primary"});
     (primary_service(name), labels)
 }
 

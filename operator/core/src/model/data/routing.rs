@@ -1,7 +1,7 @@
 //! Keeps the clients of `NAME-primary` away from a database that takes no writes. A connection pool would stay on such a database.
 //!
-//! Followers use the same Service, so it has to lead to the read-only source of a handover. That source is *closed*: it admits only
-//! replication. A Service and a database each learn a new role in their own time, so a host keeps the barrier of the former role until its
+//! The Service of a source leads nowhere at first, so that gateways hold new connections. Followers use the same Service, so it has to lead
+//! to the read-only source of a handover that lasts. That source is *closed*: it admits only replication. A Service and a database each learn a new role in their own time, so a host keeps the barrier of the former role until its
 //! database proves the new role.
 
 use serde_json::{Value, json};
@@ -13,6 +13,9 @@ use super::{
 
 /// A custom parameter, which the server loads together with its `pg_hba.conf`.
 pub(super) const CLOSED: &str = "hanse.closed";
+
+/// The label by which the Service of a database selects its primary.
+pub(super) const INSTANCE_ROLE_LABEL: &str = "cnpg.io/instanceRole";
 
 /// The first rule in the `pg_hba.conf` of a closed database.
 pub(super) const REJECT: &str = "host all all all reject";
@@ -29,8 +32,12 @@ impl Role {
     pub fn with_former_barrier(self, wanted: &Value, live: &Value) -> Option<Value> {
         let leads_elsewhere = !live["spec"]["selector"][ELSEWHERE_LABEL].is_null();
         let is_closed = !live["spec"]["postgresql"]["parameters"][CLOSED].is_null();
+        let leads_to_primary = wanted["kind"] == "Service"
+            && !wanted["spec"]["selector"][INSTANCE_ROLE_LABEL].is_null();
         match self {
-            Self::Primary | Self::Source if leads_elsewhere => {
+            Self::Primary | Self::Source
+                if leads_to_primary && (leads_elsewhere || self == Self::Source) =>
+            {
                 let mut kept = wanted.clone();
                 object_at(&mut kept, &["spec", "selector"])[ELSEWHERE_LABEL] = json!("arriving");
                 Some(kept)
@@ -96,7 +103,10 @@ mod tests {
         assert_eq!(FOLLOWER.with_former_barrier(&open, &open), None);
         assert_eq!(Role::Primary.with_former_barrier(&open, &closed), None);
 
-        let service = |selector: Value| json!({"spec": {"selector": selector}});
+        let service = |mut selector: Value| {
+            selector[INSTANCE_ROLE_LABEL] = json!("primary");
+            json!({"kind": "Service", "spec": {"selector": selector}})
+        };
         let (here, elsewhere) = (
             service(json!({})),
             service(json!({ELSEWHERE_LABEL: "true"})),
@@ -106,5 +116,9 @@ mod tests {
             Some(service(json!({ELSEWHERE_LABEL: "arriving"})))
         );
         assert_eq!(Role::Primary.with_former_barrier(&here, &here), None);
+        assert_eq!(
+            Role::Source.with_former_barrier(&here, &here),
+            Role::Primary.with_former_barrier(&here, &elsewhere)
+        );
     }
 }

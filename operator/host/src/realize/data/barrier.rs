@@ -1,7 +1,11 @@
 //! Keeps the clients of a database out until that database has taken its new role.
 
 use super::Copies;
-use crate::realize::{build::Built, objects::live::Live, state::copy::Target};
+use crate::realize::{
+    build::Built,
+    objects::live::Live,
+    state::copy::{Target, edit_delay},
+};
 
 impl Copies<'_> {
     /// Leaves the barrier of the former role in `built`, or has the round remove it. `target` records which of the two.
@@ -25,6 +29,20 @@ impl Copies<'_> {
             } else {
                 (wanted.object, target.has_barrier) = (kept, true);
             }
+        }
+        // The pods of a release stop with their database, so it has no callers to wait for.
+        let is_due = workloads.with_copy(key, target.epoch, |watched| {
+            Some(watched.is_edit_due(target.role))
+        });
+        if !edit_delay(target.role).is_zero()
+            && is_due != Some(true)
+            && built.verified.spec().source.is_none()
+        {
+            let databases = built
+                .objects
+                .extract_if(.., |object| object.id.group_kind().is_database());
+            built.done.extend(databases.map(|object| object.id));
+            target.delays_edit = true;
         }
         // The pods of a release call `NAME-rw`, which has no barrier. A pod that fails at its start would wait for the kubelet's backoff.
         if target.awaits_promotion() && built.verified.spec().is_whole() {

@@ -18,7 +18,10 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Copies;
-use crate::realize::state::copy::{POLL_IN_HANDOVER, Polled, Target};
+use crate::realize::{
+    objects::id::ObjectId,
+    state::copy::{POLL_IN_HANDOVER, Polled, Target},
+};
 
 /// A database works on a request that was given up, so a short timeout would pile requests up in a pod that lacks CPU.
 const ANSWER_WITHIN: Duration = Duration::from_mins(1);
@@ -36,6 +39,8 @@ struct Poll {
     handover: Option<Epoch>,
     /// Whether the result of a job is missing.
     lacks_result: bool,
+    /// The timeline of the demotion token that would end the wait for a source's stop.
+    token: Option<u64>,
 }
 
 /// The client for requests to the pods that copy data.
@@ -108,6 +113,7 @@ impl Copies<'_> {
                         target: watched.target.clone(),
                         addresses: watched.trusted_addresses(),
                         handover: watched.awaited_handover(),
+                        token: watched.awaited_token(),
                         lacks_result: watched.take_new_result(),
                     });
                 }
@@ -140,6 +146,17 @@ impl Copies<'_> {
         http: &reqwest::Client,
         poll: &Poll,
     ) -> Result<(Vec<IpAddr>, Sample), String> {
+        if let Some((name, timeline)) = poll.target.cluster.as_ref().zip(poll.token) {
+            let id = ObjectId::named(
+                &poll.target.namespace,
+                ("postgresql.cnpg.io", "Cluster"),
+                name,
+            );
+            let cluster = self.fetch(&id).await.unwrap_or_default();
+            if let Some(sample) = Sample::of_demoted(&cluster, timeline) {
+                return Ok((Vec::new(), sample));
+            }
+        }
         let asked = (0..poll.target.selectors.len()).map(|number| self.ask_pod(http, poll, number));
         let (addresses, samples): (_, Vec<_>) = try_join_all(asked).await?.into_iter().unzip();
         Ok((

@@ -37,6 +37,15 @@ const HANDOVER_COPIES: u32 = 3;
 /// The longest wait for the proof of a database's role. Missing metrics must not keep the clients out for good.
 const PROOF_WITHIN: Duration = Duration::from_secs(30);
 
+/// The time in which kube-proxy leads the local callers of a database to the gateway, before that database stops.
+const CALLERS_MOVED_WITHIN: Duration = Duration::from_millis(1_200);
+
+/// Most followers have the last writes already. The edit with which they would fetch them costs their promotion a second.
+const FETCHES_AFTER: Duration = Duration::from_secs(3);
+
+/// A follower that lacks the last writes of a stopped database reaches it after this time. The other handovers have ended by then.
+const HANDED_OVER_WITHIN: Duration = Duration::from_secs(5);
+
 /// A primary's mover counts as reached for this long after its last answer, plus the workload's grace period. With a poll on top, that
 /// is shorter than the wait for a lost member, so it delays no failover after a power loss.
 const REACHED_FOR: Duration = Duration::from_secs(6);
@@ -59,6 +68,10 @@ pub(crate) struct Target {
     completed: usize,
     /// Whether the objects still have the barrier of the database's former role.
     pub(crate) has_barrier: bool,
+    /// The name of the database's `Cluster`.
+    pub(crate) cluster: Option<String>,
+    /// Whether that `Cluster` keeps its former role until its edit is due.
+    pub(crate) delays_edit: bool,
 }
 
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
@@ -79,6 +92,10 @@ pub(crate) struct Watched {
     pace: Pace,
     failures: u32,
     refuses_writes: bool,
+    /// When a source was first seen to refuse writes.
+    stopped: Option<Instant>,
+    /// The timeline on which a source has taken its last writes, if this process has seen that.
+    written_timeline: Option<u64>,
     /// Whether the database needs no barrier of its former role any more.
     pub(crate) has_taken_role: bool,
     /// The start of a poll, and the age of the copy then. A step of the wall clock changes neither.
@@ -145,6 +162,11 @@ impl Target {
             quorum: placement.orders.quorum.clone(),
             completed: placement.completed.len(),
             has_barrier: false,
+            cluster: spec
+                .database()
+                .filter(|_| probe.writable.is_some())
+                .map(|cluster| cluster.name.clone()),
+            delays_edit: false,
         })
     }
 
@@ -163,6 +185,15 @@ impl Target {
     /// Whether the pod is a primary's mover, which has nothing new to tell while it stays ready.
     pub(crate) fn is_serving_mover(&self) -> bool {
         self.role == Role::Primary && self.probe.writable.is_none()
+    }
+}
+
+/// For how long a `Cluster` keeps its former role.
+pub(crate) fn edit_delay(role: Role) -> Duration {
+    match role {
+        Role::Source => CALLERS_MOVED_WITHIN,
+        Role::Follower { handover: Some(_) } => FETCHES_AFTER,
+        Role::Primary | Role::Follower { handover: None } | Role::Diverged => Duration::ZERO,
     }
 }
 
@@ -191,6 +222,8 @@ impl Watched {
             pace: Pace::default(),
             failures: 0,
             refuses_writes: false,
+            stopped: None,
+            written_timeline: None,
             has_taken_role: false,
             age: None,
             copy: copy.clone(),
@@ -231,6 +264,17 @@ impl Watched {
         }
     }
 
+    /// The timeline of the token that would prove the end of a source's writes, until that end is known.
+    pub(crate) fn awaited_token(&self) -> Option<u64> {
+        self.written_timeline
+            .filter(|_| self.target.role == Role::Source && !self.refuses_writes)
+    }
+
+    /// Whether it has had `role` for so long that its `Cluster` may get that role too.
+    pub(crate) fn is_edit_due(&self, role: Role) -> bool {
+        self.target.role == role && self.since.elapsed() >= edit_delay(role)
+    }
+
     fn hurries(&self) -> bool {
         match self.target.role {
             Role::Primary => self.refuses_writes || self.target.has_barrier,
@@ -254,8 +298,13 @@ impl Watched {
                     sample.is_disconnected && matches!(self.target.role, Role::Follower { .. });
                 self.addresses = if is_cut_off { Vec::new() } else { addresses };
                 self.failures = 0;
-                self.has_taken_role |= self.target.role.is_proven_by(&sample);
+                let is_proven = self.target.role.is_proven_by(&sample);
                 self.note_sample(sample, polled.began);
+                let holds_callers = self.target.role == Role::Source
+                    && self
+                        .stopped
+                        .is_none_or(|stopped| polled.began < stopped + HANDED_OVER_WITHIN);
+                self.has_taken_role |= is_proven && !holds_callers;
             }
             Err(error) => self.note_failure(error),
         }
@@ -281,6 +330,7 @@ impl Watched {
             || refused_writes != self.refuses_writes
             || is_newly_proven
             || self.target.has_barrier && self.has_taken_role
+            || self.target.delays_edit && self.is_edit_due(self.target.role)
     }
 
     /// Returns whether this sample completes the proof of a duty.
@@ -318,6 +368,11 @@ impl Watched {
 
     fn note_sample(&mut self, sample: Sample, began: Instant) {
         self.refuses_writes = sample.is_writable == Some(false);
+        if self.refuses_writes {
+            self.stopped.get_or_insert(began);
+        } else if sample.is_writable == Some(true) {
+            self.written_timeline = Some(sample.timeline);
+        }
         // Some `Live` copies of a busy application are incomplete. The last whole copy protects it while that copy is recent.
         let is_bridged = sample.is_busy
             && self.target.consistency == Consistency::Live

@@ -4,9 +4,11 @@ use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
 use hanse_core::{
     command::Command,
+    data::Role,
     gateway::{Addressing, Admitted, Callers, MAX_CALLERS, Neighbour, Table},
     id::WorkloadKey,
     json::Json,
+    per_host::changed_keys,
     slice::Slice,
     workload::{GATEWAY_LABEL, WorkloadSpec},
 };
@@ -19,7 +21,7 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::Rounds;
-use crate::services::CALLERS_KEY;
+use crate::services::{CALLERS_KEY, views::ALL};
 
 /// The least time between two writes of the list. A gateway lets an unknown caller wait for 3 s.
 const PACE: Duration = Duration::from_secs(1);
@@ -212,7 +214,8 @@ impl Rounds<'_> {
         }
     }
 
-    /// Marks the namespace of each edited workload of this owner, whose `NetworkPolicies` may be in no object here.
+    /// Marks the namespace of each edited workload of this owner, whose `NetworkPolicies` may be in no object here, and all namespaces when a
+    /// handover begins.
     pub(super) async fn follow_edits(&self) {
         let mut slices = self.uplink.slice();
         let mut seen = slices.borrow_and_update().clone();
@@ -226,6 +229,15 @@ impl Rounds<'_> {
                 let namespaces = edited.map(|key| key.namespace.to_string());
                 self.agenda
                     .mark_all(namespaces.filter(|it| self.views.has(it)));
+                let is_source = |key: &&WorkloadKey| {
+                    newest
+                        .placements
+                        .get(*key)
+                        .is_some_and(|it| it.role == Some(Role::Source))
+                };
+                if changed_keys(&seen.placements, &newest.placements).any(|key| is_source(&key)) {
+                    self.agenda.mark(ALL.to_owned());
+                }
             }
             seen = newest;
         }

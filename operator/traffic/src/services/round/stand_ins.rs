@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use hanse_core::gateway::{Addressing, SharedService, Table};
+use hanse_core::{
+    data::{DATABASE_LABEL, Role},
+    gateway::{Addressing, SharedService, Table},
+};
 use hanse_crds::names;
 use hanse_operator_member::cluster::CallError;
 use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
@@ -78,8 +81,9 @@ impl Rounds<'_> {
             // A `Single` that arrives keeps the way through the gateway, which learns of its pod sooner than kube-proxy does.
             let key = (namespace.to_owned(), objects::slice_name(name));
             let is_arriving = table.awaits_pod(name) && self.watches.slices.get(&key).is_some();
-            // The gateway hides the addresses of clients from outside, so it must not join local pods that still serve.
-            let slice = if !(table.needs_gateway(name) || is_arriving) || withheld.contains(name) {
+            // The gateway hides the addresses of clients from outside, so it joins no local pods that still serve, except a database that leaves.
+            let is_passing = is_arriving || service.is_here && self.hands_database_over(service);
+            let slice = if !(table.needs_gateway(name) || is_passing) || withheld.contains(name) {
                 None
             } else if service.addressing == Addressing::Headless {
                 objects::headless_slice(name, table, proxy_ip)
@@ -89,6 +93,13 @@ impl Rounds<'_> {
             result = result.and(self.connect(namespace, name, service, slice).await);
         }
         result
+    }
+
+    /// Whether `service` leads to a database that this member is handing over.
+    fn hands_database_over(&self, service: &SharedService) -> bool {
+        let slice = self.uplink.slice().borrow().clone();
+        let role = slice.and_then(|slice| slice.placements.get(&service.workload)?.role);
+        role == Some(Role::Source) && !service.shape.selector[DATABASE_LABEL].is_null()
     }
 
     /// Gives the Service `name` its `EndpointSlice`, or takes it away. A Service that is neither the workload's nor a stand-in gets none.

@@ -18,8 +18,13 @@ impl Watched {
             Some(watched) if watched.target.epoch == target.epoch => watched,
             before => {
                 // A replica refuses writes until its promotion is over.
-                let was_replica = before.is_some_and(|watched| watched.refuses_writes);
+                let was_replica = before
+                    .as_ref()
+                    .is_some_and(|watched| watched.refuses_writes);
                 let mut watched = Self::new(target);
+                // A failover within this cluster makes the timeline too old, and the token then proves nothing.
+                let primary = before.filter(|watched| watched.target.role == Role::Primary);
+                watched.written_timeline = primary.and_then(|primary| primary.written_timeline);
                 watched.refuses_writes = was_replica && watched.target.role == Role::Primary;
                 return watched;
             }

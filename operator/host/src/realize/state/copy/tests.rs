@@ -15,6 +15,8 @@ fn target(driver: DataDriver, role: Role) -> Target {
         completed: 0,
         consistency: Consistency::Live,
         has_barrier: false,
+        cluster: None,
+        delays_edit: false,
     }
 }
 
