@@ -67,6 +67,7 @@ pub async fn run(copies: usize, goes_on: bool) -> Result<Outcomes> {
     let client = shop::start_client(&drill.fleet, BLOG).await?;
     drill.await_clients(&[CUSTOMER]).await?;
     Box::pin(drill.open_copies(copies)).await?;
+    drill.await_pulled_images().await?;
     Box::pin(drill.lose_the_source()).await?;
     if goes_on {
         Box::pin(drill.drain_the_node_of_the_database()).await?;
@@ -122,6 +123,18 @@ impl Drill {
         self.ensure_fences_and_two_nodes(SOURCE).await?;
         let faster = r#"kubectl -n shop patch fwl blog --type=merge -p '{"spec": {"data": {"interval": "5s", "maxLoss": "2m"}}}'"#;
         self.shell(SOURCE, faster).await.map(drop)
+    }
+
+    /// The follower's kubelets have been asked for each image, and the Jobs are gone again.
+    async fn await_pulled_images(&self) -> Result<()> {
+        let check = "pulled=$(kubectl -n shop get events --field-selector reason=Pulled | grep pod/hanse-pull-)
+            for image in wordpress mariadb redis; do grep -q /$image <<<$pulled; done
+            [ -z \"$(kubectl -n shop get jobs -o name | grep hanse-pull-)\" ]";
+        await_condition("the images are pulled", 2 * SOON, async || {
+            self.shell(HOME, check).await
+        })
+        .await?;
+        Ok(())
     }
 
     async fn application_pods(&self, member: &str) -> Result<Vec<Value>> {

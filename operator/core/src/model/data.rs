@@ -13,6 +13,7 @@ mod decision;
 mod demotion;
 mod driver;
 mod guard;
+mod images;
 mod in_place;
 mod mover;
 mod plain;

@@ -1,7 +1,7 @@
 //! The work of a host for `spec.data`, beside applying the objects of the driver.
 //!
 //! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary takes no more writes. [`mover`] keeps
-//! each mover beside its application's pod. [`chores`] runs the two jobs that create objects of their own:
+//! each mover beside its application's pod. [`chores`] runs the jobs that create objects of their own: the image pulls of a follower,
 //! [`snapshots`] for a mover, and [`saves`] for a database that rejoins. [`barrier`] keeps clients from a read-only database, and [`clones`]
 //! has a database cloned anew.
 

@@ -177,7 +177,12 @@ impl Rounds<'_> {
         let tasks = tasks::of(&verified);
         let ordered = ordered_objects(&verified);
         let warnings = warnings::of(&verified, slice, &self.stores.cluster.member);
-        let (mut copy_targets, chore) = (Target::all(&verified), Chore::of(&verified));
+        let mut copy_targets = Target::all(&verified);
+        // The nodes of a source have run the images, and its hold refuses Jobs.
+        let chore = Chore::of(&verified, || {
+            !verified.spec().has_source_in(&self.stores.cluster.member)
+                && self.guests.may_run_jobs(&verified)
+        });
         if let Err(next) = Box::pin(self.discard_database(&verified)).await {
             return next;
         }

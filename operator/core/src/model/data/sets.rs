@@ -228,7 +228,7 @@ pub fn keep_claim_size(wanted: &mut Value, live: &Value) {
     }
 }
 
-fn short_hash(name: &str) -> String {
+pub(super) fn short_hash(name: &str) -> String {
     hex::encode(&Sha256::digest(name)[..4])
 }
 

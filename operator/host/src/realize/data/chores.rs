@@ -1,19 +1,26 @@
 //! Runs each [`Chore`], and writes its objects.
 
-use std::sync::LazyLock;
+use std::{sync::LazyLock, time::Duration};
 
 use hanse_core::id::WorkloadKey;
 use hanse_operator_member::cluster::{CallError, agenda::Next, applying};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
+use tracing::warn;
 
 use super::{Copies, polls::pod_client};
 use crate::realize::{
     objects::{Actor, Write, id::ObjectId},
-    state::chore::Chore,
+    state::chore::{Chore, Pull},
 };
 
 const CHORES_AT_ONCE: usize = 16;
+
+/// A member often becomes a follower in a move, whose pods come first.
+const PULL_AFTER: Duration = Duration::from_mins(1);
+
+/// A node may be replaced, or delete an unused image.
+const PULL_EVERY: Duration = Duration::from_hours(6);
 
 impl Copies<'_> {
     /// Works until `stop`.
@@ -28,10 +35,28 @@ impl Copies<'_> {
                     None => Next::Done,
                 },
                 Some(Chore::Save(chore)) => Box::pin(self.save_database(&key, &chore)).await,
+                Some(Chore::Pull(chore)) => Box::pin(self.pull_images(&key, &chore)).await,
                 None => Next::Done,
             }
         };
         self.chores.work(CHORES_AT_ONCE, stop, step).await;
+    }
+
+    async fn pull_images(&self, key: &WorkloadKey, pull: &Pull) -> Next {
+        let age = self
+            .stores
+            .workloads
+            .with_chore(key, |progress| Some(progress.since.elapsed()));
+        let left = PULL_AFTER.saturating_sub(age.unwrap_or_default());
+        if !left.is_zero() {
+            return Next::After(left);
+        }
+        for job in &pull.jobs {
+            if let Err(error) = self.put(&pull.namespace, job).await {
+                warn!(workload = %key, %error, "cannot pull the images of a follower");
+            }
+        }
+        Next::After(PULL_EVERY)
     }
 
     /// Applies `object` with the rights of the workload's manifests, and returns it as the API server has it.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use hanse_core::{
     grant::{HostRules, Hosting, NotListed, OverLimit, Stay, Usage},
     id::WorkloadKey,
+    workload::GroupKind,
 };
 
 use super::Guests;
@@ -53,6 +54,20 @@ impl Guests<'_> {
             workloads.with(verified.key(), |state| state.record.take());
         }
         Ok(())
+    }
+
+    /// Whether this host would also take a Job among the workload's manifests.
+    pub(crate) fn may_run_jobs(&self, verified: &Verified<'_>) -> bool {
+        let mut kinds = verified.spec().kinds();
+        kinds.insert(GroupKind {
+            group: "batch".to_owned(),
+            kind: "Job".to_owned(),
+        });
+        let hosting = self.stores.terms.hosting.borrow();
+        !verified.is_guest()
+            || hosting
+                .as_ref()
+                .is_some_and(|it| it.rules(verified.key(), &kinds).is_some())
     }
 
     /// Checks the limits for a trial, and books nothing.

@@ -12,6 +12,7 @@ use hanse_core::{
     workload::{Consistency, DataDriver},
 };
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::{Workloads, copy::selectors};
 use crate::realize::{build::verify::Verified, objects::id::ObjectId};
@@ -20,6 +21,14 @@ use crate::realize::{build::verify::Verified, objects::id::ObjectId};
 pub(crate) enum Chore {
     Snapshots(Snapshots),
     Save(Save),
+    Pull(Pull),
+}
+
+/// Pulls the application's images in a follower.
+#[derive(Clone, PartialEq)]
+pub(crate) struct Pull {
+    pub(crate) namespace: String,
+    pub(crate) jobs: Vec<Value>,
 }
 
 /// Takes the snapshots that the primary's mover orders.
@@ -61,12 +70,13 @@ pub(crate) struct Mover {
 
 pub(crate) struct Progress {
     pub(crate) chore: Chore,
+    pub(crate) since: Instant,
     pub(crate) movers: BTreeMap<String, Mover>,
     pub(crate) report: Option<CopyReport>,
 }
 
 impl Chore {
-    pub(crate) fn of(verified: &Verified<'_>) -> Option<Self> {
+    pub(crate) fn of(verified: &Verified<'_>, may_run_jobs: impl FnOnce() -> bool) -> Option<Self> {
         let (spec, placement) = (verified.spec(), verified.placement());
         let (rules, role) = (spec.data.as_ref()?, placement.role?);
         let namespace = &verified.consent().namespace;
@@ -77,6 +87,12 @@ impl Chore {
                 hands_over: role == Role::Source,
                 pauses: spec.pauses_for_copies(),
                 movers: selectors(verified, DataDriver::Volumes),
+            }));
+        }
+        if matches!(role, Role::Follower { .. }) && may_run_jobs() {
+            return Some(Self::Pull(Pull {
+                namespace: namespace.clone(),
+                jobs: spec.image_pulls(verified.key()),
             }));
         }
         if !placement.orders.saves || role != Role::Diverged {
@@ -103,6 +119,7 @@ impl Workloads {
             if is_new {
                 state.chore = Some(Box::new(Progress {
                     chore,
+                    since: Instant::now(),
                     movers: BTreeMap::new(),
                     report: None,
                 }));
@@ -124,7 +141,7 @@ impl Workloads {
     pub(super) fn save_report(&self, key: &WorkloadKey, epoch: Epoch) -> Option<Box<CopyReport>> {
         self.with_chore(key, |progress| match &progress.chore {
             Chore::Save(save) if save.epoch == epoch => progress.report.clone().map(Box::new),
-            Chore::Save(_) | Chore::Snapshots(_) => None,
+            Chore::Save(_) | Chore::Snapshots(_) | Chore::Pull(_) => None,
         })
     }
 }

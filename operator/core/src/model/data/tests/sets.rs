@@ -161,3 +161,41 @@ fn a_mover_and_its_pods_get_one_selinux_level_unless_they_name_a_level() {
         json!({"seLinuxOptions": {"level": "s0:c1,c2"}});
     assert_eq!(level_of(pods), "s0:c1,c2");
 }
+
+#[test]
+fn a_follower_pulls_each_image_beside_the_mover_of_its_pod() {
+    let key = "acme/shop/web".parse().unwrap();
+    let mut others = [
+        claim("pages", "ReadWriteOnce"),
+        deployment("web", 2, &["pages"]),
+        deployment("api", 1, &[]),
+    ];
+    for object in &mut others[1..] {
+        let image = object["metadata"]["name"].clone();
+        object["spec"]["template"]["spec"]["containers"] =
+            json!([{"image": image, "args": ["serve"]}, {"image": image}]);
+    }
+    let mut spec = release(1, &others);
+    spec.manifests.remove(0);
+    let jobs = spec.image_pulls(&key);
+    let pod_of = |image: &str| {
+        let mut pods = jobs.iter().map(|job| &job["spec"]["template"]["spec"]);
+        pods.find(|pod| pod["containers"][0]["image"] == image)
+            .unwrap()
+    };
+    let (web, api) = (pod_of("web"), pod_of("api"));
+    let term = &web["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0];
+    assert_eq!(
+        term["labelSelector"],
+        movers(&spec, Role::Primary)[0]["spec"]["selector"]
+    );
+    assert_eq!(
+        (jobs.len(), &api["affinity"], &web["volumes"]),
+        (2, &Value::Null, &Value::Null)
+    );
+    assert_eq!(
+        (&web["containers"][1], &web["containers"][0]["args"]),
+        (&Value::Null, &Value::Null)
+    );
+    assert_eq!(api["imagePullSecrets"], json!([{"name": "registry"}]));
+}
