@@ -138,6 +138,7 @@ async fn follow(cluster: &Cluster, uplink: &Uplink, local: &Local, webhook: Opti
         let mut recorders = ByWords::default();
         loop {
             let told = events.next().await;
+            cluster.backlog.is_short().await;
             told.publish(cluster, local, &mut recorders).await;
         }
     };

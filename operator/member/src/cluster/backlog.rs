@@ -1,7 +1,7 @@
 //! What runs comes before what is shown.
 //!
 //! When a cluster is lost, the others get hundreds of workloads at once, and the statuses of as many change several times
-//! meanwhile. An API server that writes both at once starts the last workload twice as late. So statuses of workloads wait while
+//! meanwhile. An API server that writes both at once starts the last workload twice as late. So statuses and Events of workloads wait while
 //! many workloads do, and are then written once.
 
 use std::{sync::Arc, time::Duration};
@@ -12,7 +12,7 @@ use tokio::{sync::watch, time::timeout};
 const MANY: usize = 16;
 
 /// The longest that statuses wait: people look at them, most of all while something happens.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PATIENCE: Duration = Duration::from_secs(15);
 
 /// How many workloads wait for their turn to be applied or stopped in this cluster. Clones share it.
 #[derive(Debug, Clone, Default)]
