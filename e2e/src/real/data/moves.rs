@@ -1,4 +1,4 @@
-//! The shop's database moves ten times, fails over, and rejoins. Each member has a web pod with a pool of connections, and a client
+//! The shop's database moves twenty times, fails over, and rejoins. Each member has a web pod with a pool of connections, and a client
 //! that calls only that pod.
 
 use std::{fs, path::PathBuf};
@@ -12,7 +12,13 @@ use crate::{
     testbed::Testbed,
 };
 
-const MOVES: usize = 10;
+const MOVES: usize = 20;
+
+/// A pod that opens a new connection three times a second, and prints each failure. A connection may still break just as its server stops.
+const START_A_NEWCOMER: &str = r"password=$(kubectl -n shop get secret orders-login -o jsonpath={.data.password} | base64 -d)
+    kubectl -n shop run newcomer --image=registry.example/postgresql:15 --env=PGSSLMODE=disable --env=PGPASSWORD=$password --command -- \
+    sh -c 'while sleep 0.3; do psql -qAt -h orders-primary -U app -c SELECT >/dev/null; done'
+    kubectl -n shop wait pod/newcomer --for=condition=Ready --timeout=2m";
 
 /// The requests to each web pod after a move: two seconds of a client.
 const REQUESTS: usize = 40;
@@ -44,6 +50,7 @@ pub async fn run() -> Result<()> {
     drill.await_followers_of(HOME).await?;
     let clients = drill.call_web_pods(&MEMBERS, "steady").await?;
     drill.ensure_every_pool_writes(&MEMBERS).await?;
+    drill.shell(HOME, START_A_NEWCOMER).await?;
     for primary in MEMBERS.into_iter().cycle().skip(1).take(MOVES) {
         let promote = format!("kubectl hanse promote shop/orders {primary} --yes --timeout=2m");
         drill.shell(HOME, &promote).await?;
@@ -51,15 +58,34 @@ pub async fn run() -> Result<()> {
         drill.judge_pools("move", &clients).await?;
         drill.await_followers_of(primary).await?;
     }
+    let failures = drill
+        .show(
+            HOME,
+            "kubectl -n shop logs newcomer; kubectl -n shop delete pod newcomer --now",
+        )
+        .await?;
     let warnings = drill.shell(HOME, "kubectl -n shop get events --field-selector=type=Warning,involvedObject.kind=FederatedWorkload,involvedObject.name=orders").await?;
     ensure!(warnings.is_empty(), "{warnings}");
 
+    let steps = drill.show(HOME, "kubectl hanse outages --steps").await?;
+    ensure!(steps.contains("planned"), "{steps}");
+
     drill.shell(HOME, "kubectl hanse cordon lubeck").await?;
-    drill.fleet.power_off("bergen").await?;
-    drill.await_copies("riga", &[HOME], "Current").await?;
-    drill.ensure_every_pool_writes(&[HOME, "riga"]).await?;
-    drill.fleet.power_on("bergen").await?;
-    drill.await_followers_of("riga").await?;
+    drill.fleet.power_off("riga").await?;
+    drill.await_copies("bergen", &[HOME], "Current").await?;
+    drill.ensure_every_pool_writes(&[HOME, "bergen"]).await?;
+    drill.fleet.power_on("riga").await?;
+    drill.await_followers_of("bergen").await?;
+    drill
+        .show(
+            HOME,
+            "kubectl hanse outages --steps | grep failover; kubectl hanse copies shop/orders",
+        )
+        .await?;
+    ensure!(
+        !failures.contains("refused") && !failures.contains("rejects"),
+        "{failures}"
+    );
     drill.judge_pools("power_loss", &clients).await?;
     drop(clients);
     drill.fleet.end().await
