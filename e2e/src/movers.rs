@@ -52,6 +52,18 @@ pub async fn request(port: u16, line: &str) -> Result<String> {
     Ok(answer)
 }
 
+/// The largest resident size that a mover has had.
+pub fn peak_mib(process: &Child) -> Result<u64> {
+    let status = fs::read_to_string(format!(
+        "/proc/{}/status",
+        process.id().context("the mover has ended")?
+    ))?;
+    let kibibytes = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
+    Ok(kibibytes.context("no VmHWM")?.parse::<u64>()? >> 10)
+}
+
 /// The seconds until the follower has restored a copy that it requested after `began`.
 pub async fn await_copy(status: u16, began: Instant) -> Result<f64> {
     let restored = await_condition("the copy is restored", SOON, async || {

@@ -3,6 +3,8 @@
 //!
 //! The writers and the fence share a process namespace, as in a pod. This program answers the fence in place of an operator.
 
+pub mod large;
+
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -20,6 +22,7 @@ use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
     net::TcpListener,
     process::{Child, Command},
+    task::JoinHandle,
     time::interval,
 };
 
@@ -44,8 +47,7 @@ done
 git init -q repository";
 
 /// Each database moves an amount between two random accounts a hundred times a second, which changes about 1 % of it for each copy.
-const WRITE: &str = r#""$OPERATOR" fence &
-for mode in wal delete; do
+const WRITE: &str = r#"for mode in wal delete; do
   while sleep 0.01; do
     echo "BEGIN; UPDATE accounts SET balance = balance + 1, padding = randomblob(950) WHERE id = $((RANDOM * 3));
       UPDATE accounts SET balance = balance - 1 WHERE id = $((RANDOM * 3)); COMMIT;"
@@ -101,33 +103,7 @@ pub async fn run(copies: usize) -> Result<Figures> {
     let volume = work.join("primary/volumes/data");
     shell(&volume, CREATE).await?;
 
-    let (listener, key) = (
-        TcpListener::bind("127.0.0.1:0").await?,
-        PrivateKey::from_seed(&[1; 32]),
-    );
-    let mut pod = Command::new("unshare");
-    pod.args([
-        "--pid",
-        "--fork",
-        "--kill-child",
-        "--mount-proc",
-        "bash",
-        "-c",
-    ])
-    .arg(format!("sleep infinity & ({WRITE}) & wait"))
-    .current_dir(&volume)
-    .env("OPERATOR", operator)
-    .env("HANSE_FENCE_ASK", listener.local_addr()?.to_string())
-    .env("HANSE_FENCE_KEY", key.public().to_string())
-    .env("HANSE_FENCE_STORE", work.join("primary/store"))
-    .envs([
-        ("HANSE_FENCE_WORKLOAD", WORKLOAD),
-        ("HANSE_FENCE_GRACE", "1s"),
-    ])
-    .stdout(Stdio::null())
-    .kill_on_drop(true);
-    let pod = pod.spawn().context("failed to start a process namespace")?;
-    let passes = tokio::spawn(grant_passes(listener, key));
+    let pod = Pod::start(operator, work, WRITE).await?;
     await_condition("git has committed", SOON, async || {
         shell(&volume, "git -C repository rev-parse HEAD~20").await
     })
@@ -136,9 +112,56 @@ pub async fn run(copies: usize) -> Result<Figures> {
     let began = Instant::now();
     let _follower = mover(operator, work, "follower", data, status)?;
     await_copy(status, began).await?;
-    let figures = open_copies(work, status, &first_process(&pod)?, copies).await;
-    passes.abort();
-    figures
+    open_copies(work, status, &first_process(&pod.process)?, copies).await
+}
+
+/// A process namespace with a fence, until it is dropped.
+struct Pod {
+    process: Child,
+    passes: JoinHandle<Result<()>>,
+}
+
+impl Pod {
+    /// Runs `script` in the primary's volume.
+    async fn start(operator: &Path, work: &Path, script: &str) -> Result<Self> {
+        let (listener, key) = (
+            TcpListener::bind("127.0.0.1:0").await?,
+            PrivateKey::from_seed(&[1; 32]),
+        );
+        let mut pod = Command::new("unshare");
+        pod.args([
+            "--pid",
+            "--fork",
+            "--kill-child",
+            "--mount-proc",
+            "bash",
+            "-c",
+        ])
+        .arg(format!(
+            "sleep infinity & \"$OPERATOR\" fence & ({script}) & wait"
+        ))
+        .current_dir(work.join("primary/volumes/data"))
+        .env("OPERATOR", operator)
+        .env("HANSE_FENCE_ASK", listener.local_addr()?.to_string())
+        .env("HANSE_FENCE_KEY", key.public().to_string())
+        .env("HANSE_FENCE_STORE", work.join("primary/store"))
+        .envs([
+            ("HANSE_FENCE_WORKLOAD", WORKLOAD),
+            ("HANSE_FENCE_GRACE", "1s"),
+        ])
+        .stdout(Stdio::null())
+        .kill_on_drop(true);
+        Ok(Self {
+            process: pod.spawn().context("failed to start a process namespace")?,
+            passes: tokio::spawn(grant_passes(listener, key)),
+        })
+    }
+}
+
+impl Drop for Pod {
+    fn drop(&mut self) {
+        self.passes.abort();
+    }
 }
 
 async fn open_copies(work: &Path, status: u16, witness: &Path, copies: usize) -> Result<Figures> {
@@ -218,5 +241,5 @@ async fn grant_passes(listener: TcpListener, key: PrivateKey) -> Result<()> {
 async fn shell(directory: &Path, script: &str) -> Result<String> {
     let mut command = Command::new("bash");
     command.args(["-c", script]).current_dir(directory);
-    output_of("a script with sqlite3, Redis and git", &mut command, "").await
+    output_of("a script beside the movers", &mut command, "").await
 }

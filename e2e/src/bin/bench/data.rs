@@ -18,6 +18,8 @@ use crate::require;
 const QUORUM: &str = "quorum";
 const PAUSED: &str = "paused";
 
+const LARGE: &str = "large";
+
 const PAUSED_COPIES: usize = 100;
 
 #[derive(Debug, Args)]
@@ -28,8 +30,9 @@ pub(crate) struct Arguments {
     /// Measure only the copies, which needs rsync and restic, and no root.
     #[arg(long)]
     copies_only: bool,
-    /// Measure only the failovers of this workload, the failovers with `commit: Quorum`, or the copies with `consistency: Paused`.
-    #[arg(long, value_parser = [FILES.name, ORDERS.name, QUORUM, PAUSED], conflicts_with = "copies_only")]
+    /// Measure only the failovers of this workload, the failovers with `commit: Quorum`, the copies with `consistency: Paused`, or these
+    /// copies of a large `MariaDB`.
+    #[arg(long, value_parser = [FILES.name, ORDERS.name, QUORUM, PAUSED, LARGE], conflicts_with = "copies_only")]
     only: Option<String>,
 }
 
@@ -39,6 +42,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     };
     if is_asked(PAUSED) {
         require(&["sqlite3", "redis-server", "git"])?;
+    }
+    if is_asked(LARGE) {
+        require(&["mariadb", "sysbench", "mkfs.xfs", "rsync"])?;
     }
     if arguments.only.is_none() {
         require(&["rsync", "restic"])?;
@@ -60,6 +66,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
             PAUSED.into(),
             json!(Box::pin(paused::run(PAUSED_COPIES)).await?),
         );
+    }
+    if is_asked(LARGE) {
+        figures.insert(LARGE.into(), Box::pin(paused::large::run()).await?);
     }
     if arguments.only.is_none() {
         figures.insert("copies".into(), copies::compare().await?);

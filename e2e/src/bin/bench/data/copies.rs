@@ -15,7 +15,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use hanse_e2e::{
     Binaries, SOON, await_condition, free_ports,
-    movers::{await_copy, mover, request},
+    movers::{await_copy, mover, peak_mib, request},
     workspace::WorkDir,
 };
 use serde_json::{Map, Value, json};
@@ -95,6 +95,7 @@ async fn measure(operator: &Path, work: &Path, shape: Shape) -> Result<Value> {
         fill(&volume.join(directory.to_string()), shape)?;
     }
     fs::write(work.join("password"), "bench")?;
+    fs::write(work.join("bytes"), (10_u64 << 30).to_string())?;
     let [data, primary_status, status] = free_ports().await?;
     let primary = mover(operator, work, "primary", data, primary_status)?;
     await_condition("the primary is ready", SOON, async || {
@@ -215,12 +216,4 @@ fn change(directory: &Path, shape: Shape) -> Result<()> {
 
 fn id_of(process: &Child) -> Result<u32> {
     process.id().context("the mover has ended")
-}
-
-fn peak_mib(process: &Child) -> Result<u64> {
-    let status = fs::read_to_string(format!("/proc/{}/status", id_of(process)?))?;
-    let kibibytes = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
-    Ok(kibibytes.context("no VmHWM")?.parse::<u64>()? >> 10)
 }
