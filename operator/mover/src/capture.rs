@@ -70,10 +70,16 @@ impl<'a> Capture<'a> {
         })
     }
 
-    /// Does the reads of a pause while the application runs, and updates the shadows. Fails as soon as the reads have taken `limit`.
+    /// Does the reads of a pause while the application runs, and updates the shadows. Fails if the reads of the pause would take `limit`.
     pub(crate) fn rehearse(&mut self, passes: &[AtRest], limit: Duration) -> Result<()> {
+        /// The first reads may find nothing in the page cache, and so may take this many times as long.
+        const COLD_FACTOR: u32 = 10;
+        if !passes.iter().any(AtRest::has_seen_much) {
+            return Ok(());
+        }
+        let began = Instant::now();
         // The first update of a shadow takes so long that much has changed again.
-        if passes.iter().any(AtRest::has_seen_much) && self.rehearse_once(passes, limit)? {
+        if self.rehearse_once(passes, limit * COLD_FACTOR)? || began.elapsed() >= limit {
             self.rehearse_once(passes, limit)?;
         }
         Ok(())
