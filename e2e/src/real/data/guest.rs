@@ -8,7 +8,6 @@ use crate::{
     Binaries,
     condition::{SOON, await_condition},
     real::POD_IMAGE,
-    tool::output_of,
 };
 
 const HOST: &str = "bergen";
@@ -115,16 +114,7 @@ impl Drill {
             "{ids}"
         );
         let url = format!("http://{}/", self.fleet.machine(HOME)?.socket(NODE_PORT));
-        let forwarded = await_condition("the node port leads to the host", SOON, async || {
-            let mut curl = self.fleet.switch.namespace.command("curl");
-            output_of(
-                "curl",
-                curl.args(["--fail", "--noproxy", "*", "--max-time", "10", &url]),
-                "",
-            )
+        self.await_page("the node port leads to the host", &url)
             .await
-            .map(drop)
-        });
-        Ok(forwarded.await?)
     }
 }

@@ -92,6 +92,21 @@ fn upgrade_to(edition: &str) -> String {
 }
 
 impl Drill {
+    /// Waits until `url` answers a caller outside the clusters.
+    pub(super) async fn await_page(&self, wanted: &str, url: &str) -> Result<()> {
+        await_condition(wanted, SOON, async || {
+            let mut curl = self.fleet.switch.namespace.command("curl");
+            output_of(
+                "curl",
+                curl.args(["--fail", "--noproxy", "*", "--max-time", "10", url]),
+                "",
+            )
+            .await
+        })
+        .await?;
+        Ok(())
+    }
+
     /// Runs a script, and prints its output and its duration.
     pub(super) async fn show(&self, member: &str, script: &str) -> Result<String> {
         let began = Instant::now();
@@ -187,20 +202,8 @@ impl Drill {
             "http://{}/wp-login.php",
             self.fleet.machine(HOME)?.address()
         );
-        await_condition(
-            "the follower's load balancer leads to the blog",
-            SOON,
-            async || {
-                let mut curl = self.fleet.switch.namespace.command("curl");
-                output_of(
-                    "curl",
-                    curl.args(["--fail", "--noproxy", "*", "--max-time", "10", &url]),
-                    "",
-                )
-                .await
-            },
-        )
-        .await?;
+        self.await_page("the follower's load balancer leads to the blog", &url)
+            .await?;
         self.shell(HOME, START_A_STRANGER).await?;
         let query = "password=$(kubectl -n shop get secret blog-passwords -o jsonpath={.data.mariadb-password} | base64 -d)
             kubectl -n office exec reader -- mariadb --connect-timeout=10 --host=blog-mariadb.shop --user=wordpress --password=$password -Ne 'SELECT @@hostname'";
