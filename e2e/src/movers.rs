@@ -1,6 +1,11 @@
 //! Mover processes on loopback.
 
-use std::{fs, path::Path, process::Stdio, time::Instant};
+use std::{
+    fs,
+    path::Path,
+    process::Stdio,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context as _, Result, ensure};
 use tokio::{
@@ -66,7 +71,11 @@ pub fn peak_mib(process: &Child) -> Result<u64> {
 
 /// The seconds until the follower has restored a copy that it requested after `began`.
 pub async fn await_copy(status: u16, began: Instant) -> Result<f64> {
-    let restored = await_condition("the copy is restored", SOON, async || {
+    await_copy_within(SOON, status, began).await
+}
+
+pub(crate) async fn await_copy_within(limit: Duration, status: u16, began: Instant) -> Result<f64> {
+    let restored = await_condition("the copy is restored", limit, async || {
         let metrics = request(status, "GET /metrics").await?;
         let age = metrics
             .lines()

@@ -95,9 +95,9 @@ async fn data_survives_a_drain_a_power_loss_and_a_partition() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd and PostgreSQL: `.ci/run data` runs it"]
 async fn a_quorum_loses_no_commit_old_primaries_rejoin_and_a_removal_is_undone() -> Result<()> {
-    let figures = Box::pin(data::lossless::run()).await?;
+    let by_event = &Box::pin(data::lossless::run()).await?[data::ORDERS.name];
     for event in ["drain", "power_loss", "partition"] {
-        let outcome = &figures.events[data::ORDERS.name][event];
+        let outcome = &by_event[event];
         assert!(
             outcome.lost_writes == 0 && outcome.outage_s > 0.0,
             "{event}: {outcome:?}"
@@ -167,6 +167,15 @@ async fn a_whole_release_has_100_sound_copies_and_outlasts_its_nodes() -> Result
     for event in ["node_drain", "return", "node_loss"] {
         assert_eq!(by_event[event].lost_writes, 0, "{event}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, WordPress, MariaDB, Redis and unbound: `.ci/run applications` runs it"]
+async fn twenty_moves_of_a_whole_release_lose_no_write() -> Result<()> {
+    let moves = Box::pin(data::whole::move_often()).await?;
+    let changed_the_server = moves.moves_s.iter().filter(|outage| **outage > 0.0);
+    assert_eq!(changed_the_server.count(), 20, "{moves:?}");
     Ok(())
 }
 

@@ -16,7 +16,7 @@ use crate::{
     Binaries, SOON, await_condition,
     fleet::all_turns,
     free_ports,
-    movers::{await_copy, mover, peak_mib, request},
+    movers::{await_copy, await_copy_within, mover, peak_mib, request},
     workspace::WorkDir,
 };
 
@@ -183,7 +183,7 @@ impl Site {
 
         let began = Instant::now();
         let follower = mover(operator, &self.work, "follower", data, status)?;
-        await_copy(status, began).await?;
+        let first_seconds = await_copy_within(15 * MINUTE, status, began).await?;
         let copier = Copier {
             status,
             witness: first_process(&pod.process)?,
@@ -210,7 +210,8 @@ impl Site {
         self.shell("sql data SHUTDOWN; while [ -e data.socket ]; do sleep 0.2; done")
             .await?;
         Ok(json!({
-            "transactions_per_s": {"alone": alone, "copied": copied}, "pauses_s": [first_pause, pause], "read_s": read_seconds, "copy_s": seconds,
+            "transactions_per_s": {"alone": alone, "copied": copied}, "pauses_s": [first_pause, pause], "read_s": read_seconds,
+            "first_copy_s": first_seconds, "copy_s": seconds,
             "sent_mb": {"hanse": (sent / 1e6).round(), "rsync": (rsync / 1e6).round()},
             "peak_mib": {"primary": peak_mib(&primary)?, "follower": peak_mib(&follower)?},
         }))

@@ -10,7 +10,7 @@ pub mod guest;
 pub mod harm;
 pub mod in_place;
 mod kueue;
-mod latency;
+pub mod latency;
 pub mod lossless;
 pub mod managed;
 pub mod moves;

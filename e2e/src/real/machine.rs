@@ -5,6 +5,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use anyhow::{Context, Result};
@@ -20,6 +21,7 @@ use crate::{
     cluster::write_kubeconfig,
     condition::{SOON, await_condition},
     pki::Pki,
+    process::Process,
     testbed::{FEWER_COLLECTIONS, Testbed},
     tool::output_of,
     workspace,
@@ -203,6 +205,18 @@ impl Machine {
     /// Takes its cable out of the switch, or puts it back.
     pub async fn set_connected(&self, switch: &Switch, is_connected: bool) -> Result<()> {
         switch.set_connected(self.port, is_connected).await
+    }
+
+    /// Makes each round trip to another machine longer by this time, until the processes are dropped. Only one machine of a switch can
+    /// have a delay.
+    pub(super) async fn delay(
+        &self,
+        switch: &Switch,
+        round_trip: Duration,
+    ) -> Result<[Process; 2]> {
+        switch
+            .delay(self.port, round_trip / 2, &self.directory)
+            .await
     }
 
     /// Boots it, and waits until its API server is ready.

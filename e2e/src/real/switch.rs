@@ -1,12 +1,17 @@
 //! The network between machines: a bridge in a namespace without an uplink.
 
-use std::{net::IpAddr, path::Path};
+use std::{fs, net::IpAddr, path::Path, time::Duration};
 
 use anyhow::Result;
 use tokio::process::Command;
 
 use super::{client::HttpClient, namespace::NetworkNamespace};
-use crate::{testbed::Testbed, tool::output_of};
+use crate::{
+    condition::{SOON, await_condition},
+    process::Process,
+    testbed::Testbed,
+    tool::output_of,
+};
 
 /// The only IP family of the switch, the machines, their pods and their Services.
 #[derive(Clone, Copy)]
@@ -92,6 +97,51 @@ impl Switch {
             "nomaster"
         };
         self.ip(&format!("link set port{port} {master} up")).await
+    }
+
+    /// Delays each packet to and from `port` until the processes are dropped. `wirefilter` does that in user space, because not every
+    /// kernel has netem.
+    pub(super) async fn delay(
+        &self,
+        port: u8,
+        one_way: Duration,
+        directory: &Path,
+    ) -> Result<[Process; 2]> {
+        for arguments in [
+            "tuntap add near mode tap",
+            "tuntap add far mode tap",
+            "link add delayed up type bridge",
+            "link set near master delayed up",
+            "link set far master switch up",
+        ] {
+            self.ip(arguments).await?;
+        }
+        let testbed = Testbed::ready().await?;
+        let spawn = |script: String| {
+            let mut command = self.namespace.command("bash");
+            command.args(["-c", &script]).current_dir(directory);
+            Process::spawn(
+                "the delay",
+                command,
+                &directory.join("delay.log"),
+                testbed.reaper(),
+            )
+        };
+        // Both programs end at the end of their input, and a FIFO that is open for writing too has no end.
+        let hub = spawn(
+            "mkfifo input; exec vde_switch --hub --tap near --sock $PWD/hub <>input".to_owned(),
+        )?;
+        await_condition("the hub listens", SOON, async || {
+            Ok(fs::metadata(directory.join("hub/ctl"))?)
+        })
+        .await?;
+        let filter = spawn(format!(
+            "exec wirefilter -v $PWD/hub:tap://far -d {} <>input",
+            one_way.as_millis()
+        ))?;
+        self.ip(&format!("link set port{port} master delayed"))
+            .await?;
+        Ok([hub, filter])
     }
 
     pub(super) async fn ip(&self, arguments: &str) -> Result<()> {

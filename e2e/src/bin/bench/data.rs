@@ -19,6 +19,8 @@ const QUORUM: &str = "quorum";
 const PAUSED: &str = "paused";
 
 const LARGE: &str = "large";
+const COMMITS: &str = "commits";
+const BLOG_MOVES: &str = "blog";
 
 const PAUSED_COPIES: usize = 100;
 
@@ -30,9 +32,9 @@ pub(crate) struct Arguments {
     /// Measure only the copies, which needs rsync and restic, and no root.
     #[arg(long)]
     copies_only: bool,
-    /// Measure only the failovers of this workload, the failovers with `commit: Quorum`, the copies with `consistency: Paused`, or these
-    /// copies of a large `MariaDB`.
-    #[arg(long, value_parser = [FILES.name, ORDERS.name, QUORUM, PAUSED, LARGE], conflicts_with = "copies_only")]
+    /// Measure only the failovers of this workload, the failovers with `commit: Quorum`, the copies with `consistency: Paused`, these
+    /// copies of a large `MariaDB`, the latency of commits, or the planned moves of the blog.
+    #[arg(long, value_parser = [FILES.name, ORDERS.name, QUORUM, PAUSED, LARGE, COMMITS, BLOG_MOVES], conflicts_with = "copies_only")]
     only: Option<String>,
 }
 
@@ -45,6 +47,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     }
     if is_asked(LARGE) {
         require(&["mariadb", "sysbench", "mkfs.xfs", "rsync"])?;
+    }
+    if is_asked(COMMITS) {
+        require(&["openssl", "vde_switch", "wirefilter"])?;
     }
     if arguments.only.is_none() {
         require(&["rsync", "restic"])?;
@@ -60,6 +65,15 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     }
     if is_asked(QUORUM) {
         figures.insert(QUORUM.into(), json!(Box::pin(data::lossless::run()).await?));
+    }
+    if is_asked(COMMITS) {
+        figures.insert(COMMITS.into(), json!(Box::pin(data::latency::run()).await?));
+    }
+    if is_asked(BLOG_MOVES) {
+        figures.insert(
+            BLOG_MOVES.into(),
+            json!(Box::pin(data::whole::move_often()).await?),
+        );
     }
     if is_asked(PAUSED) {
         figures.insert(

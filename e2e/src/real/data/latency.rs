@@ -1,16 +1,26 @@
 //! The latency of a commit with `commit: Quorum`, beside plain `PostgreSQL` with the same two synchronous standbys and no gateways.
 
-use anyhow::{Context as _, Result};
+use std::{collections::BTreeMap, time::Duration};
+
+use anyhow::{Context as _, Result, ensure};
 use serde::Serialize;
 
-use super::{HOME, MEMBERS};
+use super::{Clients, Drill, HOME, MEMBERS, ORDERS, setup};
 use crate::real::{Machine, RealFleet};
 
 const ROUNDS: usize = 5;
 
-/// That directory is a mount of the node's disk, on which the pods' volumes are too. Only one server has TLS, so no client uses it.
+/// The round trip between two regions of one continent.
+const ROUND_TRIP: Duration = Duration::from_millis(10);
+
+/// That directory is a mount of the node's disk, on which the pods' volumes are too. Both replication streams use TLS, and no client does.
 const PRELUDE: &str =
     "set -e; export PGSSLMODE=disable; PATH=/usr/lib/postgresql/15/bin:$PATH; cd /run/plain";
+
+/// The standbys get the certificate and the settings with their base backup.
+const CREATE_PRIMARY: &str = "initdb --no-sync --auth=trust data; echo 'hostssl replication all all trust' >>data/pg_hba.conf
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=plain -keyout data/server.key -out data/server.crt
+    printf '%s\\n' 'ssl = on' \"synchronous_standby_names = 'ANY 1 (*)'\" >>data/postgresql.conf";
 
 /// The medians of the rounds' mean latencies, in milliseconds.
 #[derive(Debug, Serialize)]
@@ -25,10 +35,31 @@ pub struct Latency {
     pub plain_local_ms: f64,
 }
 
-/// The primary of the database has to be in the home.
-pub(super) async fn compare(fleet: &RealFleet) -> Result<Latency> {
-    let home = fleet.machine(HOME)?;
+/// Measures without a delay, and with [`ROUND_TRIP`] between the primary and each standby.
+pub async fn run() -> Result<BTreeMap<&'static str, Latency>> {
+    let with_quorum =
+        |store| setup::example(store).replace("maxLoss: 30s", "maxLoss: 30s, commit: Quorum");
+    let drill = Drill::new(
+        setup::start_with(&[ORDERS], with_quorum).await?,
+        &[ORDERS],
+        Clients::InPods,
+    );
+    drill.await_followers_of(HOME).await?;
+    let (fleet, home) = (&drill.fleet, drill.fleet.machine(HOME)?);
     start_plain_servers(fleet, home).await?;
+    let near = compare(home).await?;
+    let delay = home.delay(&fleet.switch, ROUND_TRIP).await?;
+    let far = compare(home).await?;
+    ensure!(
+        far.plain_ms > ROUND_TRIP.as_secs_f64() * 1_000.0,
+        "the link has no delay: {far:?}"
+    );
+    drop(delay);
+    drill.fleet.end().await?;
+    Ok([("no_delay", near), ("round_trip_of_10_ms", far)].into())
+}
+
+async fn compare(home: &Machine) -> Result<Latency> {
     let pod = home
         .shell("kubectl -n shop get pod -l cnpg.io/instanceRole=primary -o jsonpath={..podIP}")
         .await?;
@@ -39,7 +70,7 @@ pub(super) async fn compare(fleet: &RealFleet) -> Result<Latency> {
     for target in &targets {
         as_postgres(
             home,
-            &format!("psql -c 'CREATE TABLE latency (id int)' {target}"),
+            &format!("psql -c 'CREATE TABLE IF NOT EXISTS latency (id int)' {target}"),
         )
         .await?;
     }
@@ -56,9 +87,6 @@ pub(super) async fn compare(fleet: &RealFleet) -> Result<Latency> {
                 .find_map(|line| line.strip_prefix("latency average = ")?.strip_suffix(" ms"));
             latencies.push(line.with_context(|| said.clone())?.parse::<f64>()?);
         }
-    }
-    for machine in &fleet.machines {
-        as_postgres(machine, "pg_ctl stop --pgdata=data --mode=immediate").await?;
     }
     let [quorum_ms, plain_ms, local_ms, plain_local_ms] = rounds.map(|mut latencies| {
         latencies.sort_by(f64::total_cmp);
@@ -78,12 +106,10 @@ async fn start_plain_servers(fleet: &RealFleet, home: &Machine) -> Result<()> {
         let mount = "install -d -o postgres /var/lib/kubelet/plain /run/plain && mount --bind /var/lib/kubelet/plain /run/plain";
         machine.on_node(&["sh", "-c", mount]).await?;
         let create = if name == HOME {
-            "initdb --no-sync --auth=trust data; echo 'host replication all all trust' >>data/pg_hba.conf; \
-             echo \"synchronous_standby_names = 'ANY 1 (*)'\" >>data/postgresql.conf"
-                .to_owned()
+            CREATE_PRIMARY.to_owned()
         } else {
             format!(
-                "pg_basebackup --no-sync --checkpoint=fast -R -D data -h {} -p 5544",
+                "PGSSLMODE=require pg_basebackup --no-sync --checkpoint=fast -R -D data -h {} -p 5544",
                 home.address()
             )
         };

@@ -1,21 +1,15 @@
 //! The database has `commit: Quorum`, and the volume has `rejoin` and `keep`. No event needs a command for the old primary, the database
 //! loses no acknowledged row, and one command undoes the removal of the files.
 
-use std::{
-    collections::BTreeSet,
-    io::{self, Write as _},
-};
+use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::jiff::Timestamp;
-use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-pub use super::latency::Latency;
 use super::{
-    Clients, Drill, FILES, HOME, MEMBERS, ORDERS, Outcomes, Store, copy_in, latency, namespace_in,
-    setup,
+    Clients, Drill, FILES, HOME, MEMBERS, ORDERS, Outcomes, Store, copy_in, namespace_in, setup,
 };
 use crate::{
     condition::{SOON, await_condition},
@@ -24,15 +18,6 @@ use crate::{
 
 /// Prints the directory of the file server's volume on its node.
 const FIND_VOLUME: &str = "kubectl get pv \"$(kubectl -n amber--shop get pvc data-files-0 -o jsonpath={.spec.volumeName})\" -o jsonpath={..path}";
-
-/// The results of one run.
-#[derive(Debug, Serialize)]
-pub struct Figures {
-    /// The cost of each event.
-    pub events: Outcomes,
-    /// The latency of a commit.
-    pub commit: Latency,
-}
 
 /// Prints the key and then the certificate of a CA. `CloudNativePG` reads only this form of a key.
 const MAKE_CA: &str = "key=$(openssl ecparam -name prime256v1 -genkey -noout); echo \"$key\"; \
@@ -59,14 +44,12 @@ fn manifest(store: Store, authority: &str) -> String {
 }
 
 /// Runs all events.
-pub async fn run() -> Result<Figures> {
+pub async fn run() -> Result<Outcomes> {
     let stores = [FILES, ORDERS];
     let authority = output_of("openssl", Command::new("sh").args(["-ec", MAKE_CA]), "").await?;
     let fleet = setup::start_with(&stores, |store| manifest(store, &authority)).await?;
     let mut drill = Drill::new(fleet, &stores, Clients::InPods);
     drill.await_protection(HOME, &["bergen", "riga"]).await?;
-    let commit = latency::compare(&drill.fleet).await?;
-    writeln!(io::stderr(), "{commit:?}")?;
     drill.start_clients().await?;
     drill.drain(&MEMBERS).await?;
     drill.await_protection("bergen", &[HOME, "riga"]).await?;
@@ -86,10 +69,7 @@ pub async fn run() -> Result<Figures> {
     drill.undo_a_removal().await?;
     drill.call_the_local_service().await?;
     drill.fleet.end().await?;
-    Ok(Figures {
-        events: drill.outcomes,
-        commit,
-    })
+    Ok(drill.outcomes)
 }
 
 impl Drill {

@@ -12,7 +12,7 @@ use crate::{
     testbed::Testbed,
 };
 
-const MOVES: usize = 20;
+pub(super) const MOVES: usize = 20;
 
 /// A pod that opens a new connection three times a second, and prints each failure. A connection may still break just as its server stops.
 const START_A_NEWCOMER: &str = r"password=$(kubectl -n shop get secret orders-login -o jsonpath={.data.password} | base64 -d)
@@ -92,7 +92,7 @@ pub async fn run() -> Result<()> {
 }
 
 impl Drill {
-    async fn await_followers_of(&self, primary: &str) -> Result<()> {
+    pub(super) async fn await_followers_of(&self, primary: &str) -> Result<()> {
         let followers: Vec<_> = MEMBERS
             .into_iter()
             .filter(|member| *member != primary)

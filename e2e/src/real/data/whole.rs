@@ -9,12 +9,14 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::jiff::Timestamp;
+use serde::Serialize;
 use serde_json::Value;
 use tokio::process::Command;
 
 use super::{
     BLOG, Clients, Drill, HOME, Outcomes, PASSWORD_FILE,
     blog::{DATABASE_CLAIM, script},
+    moves::MOVES,
     shop::{self, CUSTOMER},
     source::{GUIDE, SOURCE, install_with_a_witness},
 };
@@ -80,6 +82,43 @@ pub async fn run(copies: usize, goes_on: bool) -> Result<Outcomes> {
     Ok(drill.outcomes)
 }
 
+/// The seconds without a write.
+#[derive(Debug, Serialize)]
+#[non_exhaustive]
+pub struct Moves {
+    /// All pods of the application are deleted, and start again in the same cluster.
+    pub restart_s: f64,
+    /// Each planned move to the other cluster.
+    pub moves_s: Vec<f64>,
+}
+
+/// Restarts the release under writes, and then moves it [`MOVES`] times. Fails if an acknowledged write is lost.
+pub async fn move_often() -> Result<Moves> {
+    let (mut drill, _servers) = Box::pin(open("whole")).await?;
+    let client = shop::start_client(&drill.fleet, BLOG).await?;
+    drill.await_clients(&[CUSTOMER]).await?;
+    drill.await_pulled_images().await?;
+    drill
+        .shell(SOURCE, &APPLICATION.replace(" get ", " delete "))
+        .await?;
+    let restart_s = drill.outage_of("restart", SOURCE, HOME).await?;
+    let mut moves_s = Vec::new();
+    for (to, from) in [(HOME, SOURCE), (SOURCE, HOME)]
+        .into_iter()
+        .cycle()
+        .take(MOVES)
+    {
+        let promote = format!("kubectl hanse promote shop/blog {to} --yes");
+        drill.shell(HOME, &promote).await?;
+        moves_s.push(drill.outage_of("move", to, from).await?);
+    }
+    drill.show(HOME, "kubectl hanse outages --steps").await?;
+    drill.check_tables(SOURCE).await?;
+    drop(client);
+    drill.fleet.end().await?;
+    Ok(Moves { restart_s, moves_s })
+}
+
 /// The counter in a copy of a Redis directory, as Redis reads it.
 async fn counter_in(directory: &Path) -> Result<u64> {
     let open = "redis-server --dir . --appendonly yes --save '' --port 0 --unixsocket socket >log & trap 'kill $!' EXIT
@@ -96,6 +135,19 @@ async fn counter_in(directory: &Path) -> Result<u64> {
 }
 
 impl Drill {
+    /// Waits until the release is protected again, and returns the seconds in which it took no write.
+    async fn outage_of(
+        &mut self,
+        event: &'static str,
+        primary: &str,
+        follower: &str,
+    ) -> Result<f64> {
+        self.await_copies_of(primary, PODS, &[follower], "Current")
+            .await?;
+        self.judge(event, &[CUSTOMER], None).await?;
+        Ok(self.outcomes[BLOG.name][event].outage_s)
+    }
+
     async fn protect_the_release(&self) -> Result<()> {
         let root = workspace::root();
         let install = format!(
