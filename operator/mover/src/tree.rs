@@ -19,16 +19,25 @@ pub(crate) const MAX_DEPTH: usize = 256;
 
 /// The nodes of a directory, by name. A map would take twice the memory.
 #[derive(Default)]
-pub(crate) struct Entries(Vec<Node>);
+pub(crate) struct Entries {
+    nodes: Vec<Node>,
+    /// Whether restic has escaped a byte in any name. Otherwise a search need not unescape each name that it passes.
+    has_escapes: bool,
+}
 
 impl Entries {
     pub(crate) fn get(&self, name: &OsStr) -> Option<&Node> {
-        let position = self.0.binary_search_by(|node| (*node.name()).cmp(name));
-        self.0.get(position.ok()?)
+        let position = if self.has_escapes {
+            self.nodes.binary_search_by(|node| (*node.name()).cmp(name))
+        } else {
+            self.nodes
+                .binary_search_by(|node| node.name.as_bytes().cmp(name.as_bytes()))
+        };
+        self.nodes.get(position.ok()?)
     }
 
     pub(crate) fn nodes(&self) -> &[Node] {
-        &self.0
+        &self.nodes
     }
 }
 
@@ -76,7 +85,8 @@ pub(crate) fn entries(repository: &Indexed, tree: TreeId, depth: usize) -> Resul
         !is_device && !is_ignored(&node.name(), depth)
     });
     nodes.shrink_to_fit();
-    Ok(Entries(nodes))
+    let has_escapes = nodes.iter().any(|node| node.name.contains('\\'));
+    Ok(Entries { nodes, has_escapes })
 }
 
 pub(crate) fn subtree(node: &Node) -> Result<TreeId> {
