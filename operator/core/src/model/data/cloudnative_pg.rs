@@ -49,6 +49,9 @@ pub(super) static DRIVER: Driver = Driver {
 
 pub(crate) const SKIP_ARCHIVING: &str = "cnpg.io/skipWalArchiving";
 
+/// Annotation on a `Cluster` whose `enablePDB` Hanse has turned off.
+pub(super) const EVICTABLE: &str = "hanse.dev/evictable";
+
 /// The user of the official images.
 pub(super) const POSTGRES_USER: u64 = 26;
 
@@ -241,6 +244,15 @@ pub(super) fn set_up(cluster: &mut Value, setup: &Setup) {
     }
     shorten_waits(spec);
     certify_endpoint(spec, &host);
+    allow_eviction(cluster);
+}
+
+/// The `PodDisruptionBudget` of a single instance allows no eviction, and would block each node upgrade in each member with a copy.
+fn allow_eviction(cluster: &mut Value) {
+    if cluster["spec"]["instances"].as_u64() <= Some(1) && cluster["spec"]["enablePDB"] != false {
+        cluster["spec"]["enablePDB"] = json!(false);
+        cluster["metadata"]["annotations"][EVICTABLE] = json!("true");
+    }
 }
 
 /// Adds the name of the Service that leads to the primary to the server's certificate, unless the author brings that certificate.

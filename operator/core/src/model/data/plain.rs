@@ -3,7 +3,9 @@
 use serde_json::{Value, json};
 
 use super::{
-    cloudnative_pg::{DRIVER, FIRST_COPY, SKIP_ARCHIVING, SOURCE, external_cluster, first_copy},
+    cloudnative_pg::{
+        DRIVER, EVICTABLE, FIRST_COPY, SKIP_ARCHIVING, SOURCE, external_cluster, first_copy,
+    },
     driver::{DATA_LABEL, object_name},
     mover::{DATA_NODE_LABEL, PREFERRED, REQUIRED, beside},
     pod_patch::{self, POD_PATCH},
@@ -91,6 +93,10 @@ pub(super) fn database_patch(cluster: &Value, workload: &WorkloadKey) -> Value {
     });
     if spec["backup"].is_null() && spec["plugins"].is_null() {
         patch["metadata"]["annotations"][SKIP_ARCHIVING] = Value::Null;
+    }
+    if !cluster["metadata"]["annotations"][EVICTABLE].is_null() {
+        patch["metadata"]["annotations"][EVICTABLE] = Value::Null;
+        patch["spec"]["enablePDB"] = json!(true);
     }
     let copy = &spec["bootstrap"]["pg_basebackup"];
     if copy["source"] == FIRST_COPY {

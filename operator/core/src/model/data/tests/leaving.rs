@@ -44,3 +44,25 @@ fn an_object_that_stays_refers_to_nothing_of_hanse() {
         }
     }
 }
+
+#[test]
+fn a_single_instance_blocks_no_node_drain_until_its_database_is_plain_again() {
+    let key = "acme/shop/web".parse().unwrap();
+    for (fields, protected, plain) in [
+        (json!({"instances": 1}), json!(false), json!(true)),
+        (
+            json!({"instances": 1, "enablePDB": false}),
+            json!(false),
+            json!(false),
+        ),
+        (json!({"instances": 3}), Value::Null, Value::Null),
+    ] {
+        for role in [Role::Primary, FOLLOWER] {
+            let mut cluster = render(&database(&fields), role).remove(0);
+            assert_eq!(cluster["spec"]["enablePDB"], protected, "{fields}");
+            let patch = plain_patch(&cluster, &key).unwrap();
+            json_patch::merge(&mut cluster, &patch);
+            assert_eq!(cluster["spec"]["enablePDB"], plain, "{fields}");
+        }
+    }
+}
