@@ -95,6 +95,8 @@ pub(super) fn name_servers(
         if servers.iter().all(|(server, _)| *server != member) {
             continue;
         }
+        // cert-manager waits for its challenge in each listed server.
+        servers.retain(|(server, row)| *server == member || row.lease.is_held());
         // Any member can list a zone, and must not crowd out the real name servers.
         servers.sort_by_key(|(server, row)| (*server != member, row.owner != zone.owner));
         let mut names = settings.name_servers.clone();
@@ -110,4 +112,44 @@ pub(super) fn name_servers(
         records.insert(name.clone(), names);
     }
     records
+}
+
+#[cfg(test)]
+mod tests {
+    use hanse_core::{id::Epoch, slice::MemberView, state::Lease};
+    use hanse_operator_member::fixture;
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_lost_member_is_no_name_server_of_its_zone() {
+        let zones: Zones = from_value(json!({"apps.example.com": {"owner": "acme"}})).unwrap();
+        let (mut slice, own) = (fixture::slice("acme", "one", 1), "one".parse().unwrap());
+        let mut row = MemberView::clone(&slice.members[&own]);
+        row.zones = zones.clone();
+        let lost = Lease::Lost {
+            epoch: Epoch(3),
+            fenced: false,
+        };
+        for (name, lease) in [("one", lost), ("two", row.lease), ("three", lost)] {
+            slice.members.insert(
+                name.parse().unwrap(),
+                MemberView {
+                    lease,
+                    ..row.clone()
+                }
+                .into(),
+            );
+        }
+        let settings = DnsSettings {
+            zones,
+            ..DnsSettings::default()
+        };
+        let servers = name_servers(&slice, &own, &settings);
+        assert_eq!(
+            servers["apps.example.com"],
+            ["one.hanse-ns.example.com", "two.hanse-ns.example.com"]
+        );
+    }
 }
