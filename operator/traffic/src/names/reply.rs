@@ -7,7 +7,7 @@ use hickory_proto::{
         DNSClass, Name, RData, Record, RecordType,
         rdata::{CAA, CNAME, NS, SOA, TXT},
     },
-    serialize::binary::BinDecodable as _,
+    serialize::binary::{BinDecodable as _, BinDecoder},
 };
 
 use super::catalog::Catalog;
@@ -49,6 +49,9 @@ impl Responder<'_> {
             .max(counts.authorities)
             .max(counts.additionals);
         let Some(Ok(request)) = (most <= 2).then(|| Message::from_vec(packet)) else {
+            if begins_opt_record(packet) == Some(true) {
+                reply.edns.insert(Edns::new()).set_max_payload(MAX_PAYLOAD);
+            }
             return Some((reply, 512));
         };
         reply.metadata.recursion_desired = header.recursion_desired;
@@ -200,6 +203,17 @@ impl Responder<'_> {
         );
         Some(Record::from_rdata(apex, DEFAULT_TTL, RData::SOA(soa)))
     }
+}
+
+/// Whether an OPT record follows the only question. A FORMERR without that record would tell the client that this server has no EDNS
+/// (RFC 6891, section 7).
+fn begins_opt_record(packet: &[u8]) -> Option<bool> {
+    let mut decoder = BinDecoder::new(packet);
+    let counts = Header::read(&mut decoder).ok()?.counts;
+    Query::read(&mut decoder).ok()?;
+    Name::read(&mut decoder).ok()?;
+    let kind = RecordType::read(&mut decoder).ok()?;
+    Some(counts.queries == 1 && counts.additionals > 0 && kind == RecordType::OPT)
 }
 
 fn absolute(name: &str) -> Option<Name> {
@@ -491,6 +505,25 @@ mod tests {
             request.edns = Some(Edns::new());
             let reply = ask(&request, true);
             assert_eq!((reply.response_code, reply.edns.is_some()), (code, true));
+        }
+    }
+
+    #[test]
+    fn a_fault_in_the_opt_record_gets_formerr_with_an_opt_record() {
+        let mut request = query("db.apps.example", RecordType::A);
+        request.edns = Some(Edns::new());
+        let (packet, catalog) = (request.to_vec().unwrap(), catalog());
+        let responder = Responder {
+            catalog: &catalog,
+            holds_lease: true,
+            random: 0,
+        };
+        for (length, has_opt) in [(packet.len() - 1, true), (20, false)] {
+            let (reply, _) = responder.reply(&packet[..length]).unwrap();
+            assert_eq!(
+                (reply.response_code, reply.edns.is_some()),
+                (ResponseCode::FormErr, has_opt)
+            );
         }
     }
 
