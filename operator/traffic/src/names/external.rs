@@ -179,12 +179,31 @@ async fn write(
         }
         endpoints.extend(records(Entry::clone(entry)));
     }
+    keep_provider_settings(&mut endpoints, stored_endpoints.map_or(&[], Vec::as_slice));
     let is_unchanged = stored_endpoints == Some(&endpoints);
     if let Some(stored) = stored.filter(|_| is_unchanged) {
         return Ok(stored);
     }
     let object = json!({"apiVersion": "externaldns.k8s.io/v1alpha1", "kind": "DNSEndpoint", "metadata": {"name": zone}, "spec": {"endpoints": endpoints}});
     bounded(api.patch(zone, &applying(), &Patch::Apply(object))).await
+}
+
+/// Keeps the settings for the DNS provider that an administrator has given to the stored records of a name.
+fn keep_provider_settings(records: &mut [Value], stored: &[Value]) {
+    for field in ["providerSpecific", "setIdentifier"] {
+        let by_name: BTreeMap<_, _> = stored
+            .iter()
+            .filter_map(|record| Some((record["dnsName"].as_str()?, record.get(field)?)))
+            .collect();
+        for record in &mut *records {
+            if let Some(setting) = record["dnsName"]
+                .as_str()
+                .and_then(|name| by_name.get(name))
+            {
+                record[field] = Value::clone(setting);
+            }
+        }
+    }
 }
 
 /// The addresses in the records of `entry`.
@@ -217,4 +236,23 @@ fn records(mut entry: Entry) -> Vec<Value> {
         ));
     }
     records
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_keeps_its_settings_for_the_provider_when_its_addresses_change() {
+        let weight = json!([{"name": "aws/weight", "value": "10"}]);
+        let stored = json!({"dnsName": "shop.example", "targets": ["192.0.2.1"], "setIdentifier": "hanse", "providerSpecific": weight});
+        let other = json!({"dnsName": "blog.example", "targets": ["192.0.2.3"]});
+        let mut records = [
+            json!({"dnsName": "shop.example", "targets": ["192.0.2.2"]}),
+            other.clone(),
+        ];
+        keep_provider_settings(&mut records, &[stored]);
+        let moved = json!({"dnsName": "shop.example", "targets": ["192.0.2.2"], "setIdentifier": "hanse", "providerSpecific": weight});
+        assert_eq!(records, [moved, other]);
+    }
 }
