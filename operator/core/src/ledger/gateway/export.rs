@@ -96,10 +96,17 @@ impl Export {
     /// The hash that voters certify.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        let certified = Self {
+        let mut certified = Self {
             balances: BTreeMap::new(),
             ..self.clone()
         };
+        for port in certified
+            .services
+            .values_mut()
+            .flat_map(|(shape, _)| &mut shape.ports)
+        {
+            port.app_protocol = None;
+        }
         Digest(Sha256::digest(serde_json::to_vec(&certified).unwrap_or_default()).into())
     }
 }

@@ -176,6 +176,7 @@ impl WorkloadSpec {
                     name: String::new(),
                     port: driver.declaration().port,
                     target_port: None,
+                    app_protocol: None,
                 }];
                 let selector = selector.into();
                 services.push((name, ServiceShape { selector, ports }));

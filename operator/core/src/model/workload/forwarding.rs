@@ -17,6 +17,9 @@ const MAX_PORTS: usize = 16;
 /// The most bytes of a forwarded Service's selector and ports, as JSON. A table must fit a `ConfigMap`.
 const MAX_SHAPE_BYTES: usize = 2_048;
 
+/// A longer `appProtocol` is left out.
+const MAX_PROTOCOL_BYTES: usize = 64;
+
 /// The part of a Service that a member needs to stand in for it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -39,6 +42,9 @@ pub struct ServicePort {
     /// The number or name of the pods' port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_port: Option<Json>,
+    /// The hint for proxies, such as `kubernetes.io/h2c`. Voters do not certify it, because earlier releases drop it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_protocol: Option<String>,
 }
 
 impl WorkloadSpec {
@@ -149,6 +155,15 @@ impl WorkloadSpec {
         if serde_json::to_vec(&shape).map_or(true, |bytes| bytes.len() > MAX_SHAPE_BYTES) {
             return Err("its selector and ports exceed 2,048 bytes");
         }
+        for port in &mut shape.ports {
+            let written = ports
+                .iter()
+                .find(|it| it["name"].as_str().unwrap_or_default() == port.name);
+            let protocol = written.and_then(|it| it["appProtocol"].as_str());
+            port.app_protocol = protocol
+                .filter(|it| it.len() <= MAX_PROTOCOL_BYTES)
+                .map(str::to_owned);
+        }
         Ok(shape)
     }
 }
@@ -171,6 +186,7 @@ fn port_of(port: &Json) -> Option<ServicePort> {
         name: port["name"].as_str().unwrap_or_default().to_owned(),
         port: u16::try_from(port["port"].as_u64()?).ok()?,
         target_port: port.get("targetPort").filter(|it| !it.is_null()).cloned(),
+        app_protocol: None,
     })
 }
 
@@ -273,6 +289,13 @@ mod tests {
         ] {
             assert_eq!(verdict(&patch, None), (false, false), "{patch}");
         }
+    }
+
+    #[test]
+    fn a_forwarded_port_keeps_its_application_protocol() {
+        let ports = json!([{"name": "grpc", "port": 81, "appProtocol": "kubernetes.io/h2c"}, {"name": "web", "port": 80}]);
+        let spec = cache(&json!({"spec": {"ports": ports}}), None);
+        assert_eq!(json!(spec.forwarded_services()[0].1.ports), ports);
     }
 
     #[test]
