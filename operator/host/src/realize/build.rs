@@ -1,6 +1,6 @@
 //! The pure steps of a round: [`verify`] decides whether this host may run a placement, and [`build`] makes its objects for this cluster.
 //!
-//! [`defaults`] has the resources of a guest's containers under a quota.
+//! [`defaults`] has the resources of a guest's containers under a quota, and the end of a `RayJob`'s cluster.
 
 pub(super) mod defaults;
 pub(super) mod verify;
@@ -181,6 +181,9 @@ fn built_object(
     defaults::add_limits(&mut object, &verified.consent().limits);
     if verified.consent().limits.queue.is_some() && id.group_kind().is_any_job() {
         put_into_guest_queue(&mut object);
+    }
+    if id.is("ray.io", "RayJob") {
+        defaults::end_ray_cluster(&mut object);
     }
     pause_keda(&mut object, verified, manifest);
     mark_restarts(&mut object, verified, manifest);
@@ -538,6 +541,23 @@ mod tests {
         };
         assert_eq!(labels(Value::Null), json!({"app": "migrate"}));
         assert_eq!(labels(json!({"team": "a"})), json!({"team": "a"}));
+    }
+
+    #[test]
+    fn a_ray_job_frees_its_gpus_unless_its_author_has_chosen() {
+        for (spec, expected) in [
+            (json!({}), json!(true)),
+            (json!({"shutdownAfterJobFinishes": false}), json!(false)),
+            (
+                json!({"clusterSelector": {"ray.io/cluster": "shared"}}),
+                Value::Null,
+            ),
+        ] {
+            let job = built(
+                json!({"apiVersion": "ray.io/v1", "kind": "RayJob", "metadata": {"name": "x"}, "spec": spec}),
+            );
+            assert_eq!(job["spec"]["shutdownAfterJobFinishes"], expected, "{spec}");
+        }
     }
 
     /// The case of a member that only has the objects ready.

@@ -1,4 +1,5 @@
-//! The requests and limits of a guest's containers. A `ResourceQuota` refuses a container that names none.
+//! Defaults that a host adds: the requests and limits of a guest's containers, without which a `ResourceQuota` refuses a container, and
+//! the end of a `RayJob`'s cluster.
 
 use std::collections::BTreeMap;
 
@@ -57,5 +58,21 @@ fn add_limits_to_pod(pod: &mut Map<String, Value>, quota: &BTreeMap<String, Stri
                 resources["limits"][resource] = request;
             }
         }
+    }
+}
+
+/// By default `KubeRay` keeps the pods of a finished job, whose room the planner gives to other jobs.
+pub(super) fn end_ray_cluster(job: &mut Value) {
+    const FIELD: &str = "shutdownAfterJobFinishes";
+    let choices = [
+        FIELD,
+        "deletionPolicy",
+        "deletionStrategy",
+        "clusterSelector",
+    ];
+    if let Some(spec) = job["spec"].as_object_mut()
+        && !choices.iter().any(|field| spec.contains_key(*field))
+    {
+        spec.insert(FIELD.to_owned(), json!(true));
     }
 }
