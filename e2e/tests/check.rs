@@ -46,6 +46,8 @@ async fn each_fault_of_an_installation_is_named_with_a_remedy() -> Result<()> {
     )
     .await?;
 
+    add_an_autoscaler_for_one_check(&fleet).await?;
+
     fleet.federate().await?;
     await_findings(&fleet, "lubeck", &[], &[MAJORITY]).await?;
 
@@ -107,6 +109,21 @@ async fn each_fault_of_an_installation_is_named_with_a_remedy() -> Result<()> {
     )
     .await?;
     fleet.end().await
+}
+
+async fn add_an_autoscaler_for_one_check(fleet: &Fleet) -> Result<()> {
+    let status = |verb| {
+        [
+            verb,
+            "--namespace=kube-system",
+            "configmap",
+            "cluster-autoscaler-status",
+        ]
+    };
+    fleet.kubectl("lubeck", &status("create")).await?;
+    let warning = "Warning capacity: this cluster has a node autoscaler";
+    await_findings(fleet, "lubeck", &["--storage-class=fast"], &[warning]).await?;
+    fleet.kubectl("lubeck", &status("delete")).await.map(drop)
 }
 
 /// Waits until the lines that did not pass begin with exactly these words.

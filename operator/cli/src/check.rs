@@ -115,6 +115,7 @@ async fn examine(client: &Client, namespace: &str, check: &Check) -> Result<Repo
         checks.push(cluster::storage_class(client, check.storage_class.as_deref()).await);
         checks.push(cluster::installer_rights(client, namespace).await?);
     }
+    checks.extend(cluster::autoscaler(client, namespace).await);
     Ok(Report { installed, checks })
 }
 

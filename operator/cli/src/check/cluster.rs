@@ -3,7 +3,7 @@
 use hanse_crds::names::GROUP;
 use k8s_openapi::api::{
     authorization::v1::{ResourceAttributes, SelfSubjectAccessReview},
-    core::v1::{PersistentVolumeClaim, Pod},
+    core::v1::{ConfigMap, PersistentVolumeClaim, Pod},
     storage::v1::StorageClass,
 };
 use kube::{
@@ -19,6 +19,9 @@ use crate::{
 
 /// The chart's `kubeVersion`.
 const OLDEST_MINOR: u32 = 33;
+
+/// Selects the pods and the claim of the chart's operators.
+const OPERATORS: &str = "app.kubernetes.io/name in (hanse, hanse-standby)";
 
 const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
@@ -109,6 +112,47 @@ pub(super) async fn storage_class(client: &Client, wanted: Option<&str>) -> Line
     Line::failed("storage", &message, &remedy)
 }
 
+/// A warning if the cluster has a node autoscaler, and no operator in `namespace` knows that. A failed request means no warning.
+pub(super) async fn autoscaler(client: &Client, namespace: &str) -> Option<Line> {
+    let served = answer(Asked::of("get", "API groups"), client.list_api_groups())
+        .await
+        .ok()?;
+    if served
+        .groups
+        .iter()
+        .all(|group| group.name != "karpenter.sh")
+    {
+        let statuses: Api<ConfigMap> = Api::namespaced(client.clone(), "kube-system");
+        answer(
+            Asked::of("get", "configmaps"),
+            statuses.get_metadata("cluster-autoscaler-status"),
+        )
+        .await
+        .ok()?;
+    }
+    let (pods, of_chart) = (
+        Api::<Pod>::namespaced(client.clone(), namespace),
+        ListParams::default().labels(OPERATORS),
+    );
+    let operators = answer(Asked::of("list", "pods"), pods.list(&of_chart))
+        .await
+        .ok()?;
+    let containers = operators
+        .iter()
+        .filter_map(|pod| pod.spec.as_ref())
+        .flat_map(|spec| &spec.containers);
+    let mut variables = containers.flat_map(|container| container.env.iter().flatten());
+    let is_elastic =
+        variables.any(|it| it.name == "HANSE_CAPACITY" && it.value.as_deref() == Some("Elastic"));
+    (!is_elastic).then(|| {
+        Line::warning(
+            "capacity",
+            "this cluster has a node autoscaler, so its nodes look too full for a failover",
+            "set the chart value `capacity: Elastic`, and list its resources in `elasticResources`",
+        )
+    })
+}
+
 pub(super) async fn installer_rights(client: &Client, namespace: &str) -> Result<Line, Failure> {
     let mut missing = Vec::new();
     for (names, scope) in [
@@ -153,7 +197,7 @@ async fn may_create(client: &Client, name: &str, namespace: Option<&str>) -> Res
 
 /// The volume and the pods of the chart. An operator outside the cluster has neither.
 pub(super) async fn installation(client: &Client, namespace: &str) -> Vec<Line> {
-    let of_chart = ListParams::default().labels("app.kubernetes.io/name in (hanse, hanse-standby)");
+    let of_chart = ListParams::default().labels(OPERATORS);
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let mut lines = Vec::new();
