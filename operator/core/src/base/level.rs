@@ -158,6 +158,9 @@ impl Level {
     /// An owner may open a shell or a tunnel in a host, rehearse a failover in a follower, and move the source of a workload.
     pub const SESSIONS: Self = Self(5);
 
+    /// A quota counts `CronJob`s and databases, and refuses the pods that it cannot count.
+    pub(crate) const STRICT_QUOTAS: Self = Self(5);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(5);
 

@@ -53,6 +53,7 @@ mod parts;
 mod pod_security;
 mod pods;
 mod preference;
+mod quota;
 mod references;
 mod requests;
 mod retention;

@@ -11,6 +11,7 @@ use crate::{
     command::Scheduling,
     grant::MAX_QUOTA,
     id::{MemberName, Namespace, ObjectName, WorkloadKey},
+    level::Level,
     usage::{Amounts, Team, is_unbounded},
     workload::Mode,
 };
@@ -88,6 +89,9 @@ impl State {
         let Some(hard) = self.limits(&Team::of(key)) else {
             return Ok(());
         };
+        if self.level >= Level::STRICT_QUOTAS {
+            check_countable(&hard, before, after)?;
+        }
         let others = if self.waits_for_quota(key, after) {
             Resources::default()
         } else {
@@ -95,7 +99,7 @@ impl State {
         };
         let hosts = self.counted_hosts(key, after).max(1);
         let had = before.map(|before| self.use_of(key, before));
-        let asked = requests(after).repeated(hosts);
+        let asked = self.requests(after).repeated(hosts);
         match excess(&hard, &others, &had.unwrap_or_default(), &asked) {
             Some(reason) => Err(Rejection::invalid(reason)),
             None => Ok(()),
@@ -113,8 +117,44 @@ impl State {
             return None;
         };
         let others = self.used_by(&Team::of(key), Some(key));
-        let asked = requests(workload).repeated(hosts);
+        let asked = self.requests(workload).repeated(hosts);
         excess(&hard, &others, &self.use_of(key, workload), &asked)
+    }
+
+    /// The resources for which a waiting job exceeds the quota; none if it would also exceed the quota after the end of all other jobs.
+    pub(crate) fn awaited_from_jobs(&self, key: &WorkloadKey) -> BTreeSet<String> {
+        let team = Team::of(key);
+        let (Some(hard), Some(job)) = (self.limits(&team), self.workloads.get(key)) else {
+            return BTreeSet::new();
+        };
+        let services = self
+            .workloads_of(&team)
+            .filter(|(_, workload)| !workload.is_open_job());
+        let lasting = services.fold(Resources::default(), |sum, (key, workload)| {
+            sum.plus(&self.use_of(key, workload))
+        });
+        let (asked, used) = (self.requests(job), self.used_by(&team, Some(key)));
+        let exceeded = |others: &Resources| -> BTreeSet<String> {
+            let limits = hard.iter().filter(|(name, _)| asked.get(name) > 0);
+            let over = limits
+                .filter(|(name, limit)| others.get(name).saturating_add(asked.get(name)) > **limit);
+            over.map(|(name, _)| name.clone()).collect()
+        };
+        if exceeded(&lasting).is_empty() {
+            exceeded(&used)
+        } else {
+            BTreeSet::new()
+        }
+    }
+
+    /// Whether the first start of a job would take any of these resources from the quota.
+    pub(crate) fn would_take(&self, key: &WorkloadKey, resources: &BTreeSet<String>) -> bool {
+        let job = self
+            .workloads
+            .get(key)
+            .filter(|job| self.waits_for_quota(key, job));
+        job.map(|job| self.requests(job))
+            .is_some_and(|asked| resources.iter().any(|name| asked.get(name) > 0))
     }
 
     /// The quota of a team, if it has any.
@@ -171,7 +211,8 @@ impl State {
         if self.waits_for_quota(key, workload) {
             return Resources::default();
         }
-        requests(workload).repeated(self.counted_hosts(key, workload).max(1))
+        self.requests(workload)
+            .repeated(self.counted_hosts(key, workload).max(1))
     }
 
     /// Whether it is a job that was never placed. A job keeps its part of the quota between two hosts.
@@ -195,14 +236,36 @@ impl State {
             });
         u32::try_from(serving.count()).unwrap_or(u32::MAX)
     }
+
+    /// The requests of the newest specification, without its tasks that have ended.
+    fn requests(&self, workload: &Workload) -> Resources {
+        let spec = workload.newest();
+        let pods = spec.pods_without(|id| workload.has_ended(id));
+        let counts = workload.ahead(&spec.highest_counts());
+        let planned = spec.most_of(&pods, &counts, |pod| pod.resources.clone());
+        if self.level < Level::STRICT_QUOTAS {
+            return planned;
+        }
+        planned.plus(&spec.unplanned_requests())
+    }
 }
 
-/// The requests of the newest specification, without its tasks that have ended.
-fn requests(workload: &Workload) -> Resources {
-    let spec = workload.newest();
-    let pods = spec.pods_without(|id| workload.has_ended(id));
-    let counts = workload.ahead(&spec.highest_counts());
-    spec.most_of(&pods, &counts, |pod| pod.resources.clone())
+/// Refuses pods that the quota cannot count. A workload that had such pods before can still be edited, so that its Secrets can be sealed anew.
+fn check_countable(
+    hard: &Amounts,
+    before: Option<&Workload>,
+    after: &Workload,
+) -> Result<(), Rejection> {
+    let mut uncounted = after.newest().uncounted(hard);
+    if let Some(before) = before.filter(|before| !before.removed && !uncounted.is_empty()) {
+        let known = before.newest().uncounted(hard);
+        uncounted.retain(|cause| !known.contains(cause));
+    }
+    uncounted.first().map_or(Ok(()), |cause| {
+        Err(Rejection::invalid(format!(
+            "{QUOTA_EXCEEDED} by pods that it cannot count: {cause}"
+        )))
+    })
 }
 
 /// The first limit that a workload exceeds by asking for more than it `had`.

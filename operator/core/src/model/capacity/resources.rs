@@ -63,8 +63,16 @@ impl Resources {
         self.0.iter().map(|(name, amount)| (name.as_str(), *amount))
     }
 
+    /// The extended resources, such as GPUs, of which it has any amount.
+    pub fn devices(&self) -> impl Iterator<Item = &str> {
+        let devices = self
+            .iter()
+            .filter(|(name, amount)| name.contains('/') && *amount > 0);
+        devices.map(|(name, _)| name)
+    }
+
     /// Whether `name` is among them.
-    pub(super) fn has(&self, name: &str) -> bool {
+    pub(crate) fn has(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
 

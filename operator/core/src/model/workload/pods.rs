@@ -90,7 +90,7 @@ impl WorkloadSpec {
 }
 
 /// A count whose default is 1.
-fn whole_number(count: &Json) -> u32 {
+pub(super) fn whole_number(count: &Json) -> u32 {
     u32::try_from(count.as_u64().unwrap_or(1)).unwrap_or(u32::MAX)
 }
 
@@ -200,6 +200,16 @@ impl Manifest {
 
     /// The requests of the pods of each of its templates.
     fn demands(&self) -> Demands {
+        let demand = |spec: &Value| PodDemand {
+            egress: self.egress().ok().flatten().unwrap_or(0),
+            ..PodDemand::of(spec)
+        };
+        let pods = self.planned_pods().into_iter();
+        pods.map(|(spec, count)| (demand(&spec), count)).collect()
+    }
+
+    /// The same as [`Self::pods`], and the pods of a `TrainJob`, whose template is in the host.
+    pub(super) fn planned_pods(&self) -> Vec<(Value, u32)> {
         let pods = self.pods().into_iter();
         let mut specs: Vec<_> = pods
             .map(|(spec, count)| (Value::from(spec), count))
@@ -212,14 +222,7 @@ impl Manifest {
                 whole_number(&trainer["numNodes"]),
             ));
         }
-        let demand = |spec: &Value| PodDemand {
-            egress: self.egress().ok().flatten().unwrap_or(0),
-            ..PodDemand::of(spec)
-        };
         specs
-            .iter()
-            .map(|(spec, count)| (demand(spec), *count))
-            .collect()
     }
 
     /// The specifications of its pods, each with the number of its pods; in one replica, if the object has replicas.

@@ -78,6 +78,7 @@ impl Planner {
         } else if let Some(ticket) = ticket
             && decision.diagnosis.cause == Some(Cause::OverQuota)
         {
+            self.jobs.reserve_quota(key, &self.state);
             note_position(&mut decision.diagnosis, ticket);
         }
         *budget = decision.budget;
@@ -137,7 +138,8 @@ impl Planner {
         };
         let selection = tenure::keep_lost_host(&context, selection);
         let selection = jobs::restart_cleanly(&context, selection);
-        let (desired, unplaced) = quota::within_quota(&context, selection);
+        let reservation = self.jobs.reservation_for(key);
+        let (desired, unplaced) = quota::within_quota(&context, selection, reservation);
         let (standbys, lacks_standby) = match workload.spec.data {
             Some(_) => data::follower_rows(&context, &desired),
             None => standby::rows(&context, &desired),

@@ -1,7 +1,7 @@
 //! The queue of the jobs that have no host. They are planned after all other workloads.
 //!
 //! The owner with the fewest placed jobs is next, and of equal owners the owner whose next job is the oldest. An owner's jobs go by
-//! priority, then by age. A job that fits nowhere holds no other job up.
+//! priority, then by age. A job that fits nowhere holds no other job up, but a job that waits for its team's quota does.
 
 use std::{
     cmp::Reverse,
@@ -15,8 +15,13 @@ use crate::{
     grant::consent,
     id::{Generation, MemberName, OwnerName, WorkloadKey},
     report::PlacementPhase,
-    schedule::{eligible::diagnosis::Diagnosis, moves::surge::SurgeBudget, soft_state::SoftState},
+    schedule::{
+        eligible::diagnosis::Diagnosis,
+        moves::{quota::Reservation, surge::SurgeBudget},
+        soft_state::SoftState,
+    },
     state::State,
+    usage::Team,
     workload::Mode,
 };
 
@@ -25,7 +30,11 @@ const MAX_IN_HOST_QUEUE: usize = 4;
 
 /// The jobs that run or have yet to run.
 #[derive(Debug, Default)]
-pub(super) struct Jobs(BTreeMap<WorkloadKey, Standing>);
+pub(super) struct Jobs {
+    standings: BTreeMap<WorkloadKey, Standing>,
+    /// Empty except while the queue is planned.
+    reservations: BTreeMap<Team, Reservation>,
+}
 
 #[derive(Debug, PartialEq, Eq)]
 enum Standing {
@@ -105,26 +114,41 @@ impl Jobs {
         let mut is_due = false;
         for key in due {
             let standing = Standing::of(key, state, soft);
-            is_due |= self.is_waiting(key) || self.0.get(key) != standing.as_ref();
+            is_due |= self.is_waiting(key) || self.standings.get(key) != standing.as_ref();
             match standing {
-                Some(standing) => self.0.insert(key.clone(), standing),
-                None => self.0.remove(key),
+                Some(standing) => self.standings.insert(key.clone(), standing),
+                None => self.standings.remove(key),
             };
         }
         is_due
     }
 
     pub(super) fn has(&self, key: &WorkloadKey) -> bool {
-        self.0.contains_key(key)
+        self.standings.contains_key(key)
     }
 
     pub(super) fn is_waiting(&self, key: &WorkloadKey) -> bool {
-        matches!(self.0.get(key), Some(Standing::Waiting { .. }))
+        matches!(self.standings.get(key), Some(Standing::Waiting { .. }))
+    }
+
+    /// Lets the first job of a team that lacks quota hold up the team's later jobs.
+    pub(super) fn reserve_quota(&mut self, key: &WorkloadKey, state: &State) {
+        if self.reservation_for(key).is_none() {
+            self.reservations
+                .extend(Reservation::of(key, state).map(|it| (Team::of(key), it)));
+        }
+    }
+
+    pub(super) fn reservation_for(&self, key: &WorkloadKey) -> Option<&Reservation> {
+        if self.reservations.is_empty() {
+            return None;
+        }
+        self.reservations.get(&Team::of(key))
     }
 
     fn lines(&self) -> BTreeMap<OwnerName, Line> {
         let mut lines: BTreeMap<_, Line> = BTreeMap::new();
-        for (key, standing) in &self.0 {
+        for (key, standing) in &self.standings {
             let line = lines.entry(key.owner.clone()).or_default();
             match standing {
                 Standing::Waiting { priority, born } => {
@@ -178,6 +202,7 @@ impl Planner {
             changes.extend(rows);
             ranks.extend(line.rank().map(Reverse));
         }
+        self.jobs.reservations.clear();
         changes
     }
 

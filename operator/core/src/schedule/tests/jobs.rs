@@ -68,6 +68,15 @@ impl Federation {
         federation
     }
 
+    fn limit_gpus(&mut self, gpus: u64) {
+        let limits = [("nvidia.com/gpu".to_owned(), gpus * 1_000)].into();
+        let published = [("acme-1".parse().unwrap(), limits)].into();
+        self.state
+            .standards
+            .quotas
+            .insert(crate::usage::Team::of(&key(TUNE)), published);
+    }
+
     fn free_gpus(&mut self, name: &str, gpus: u32) {
         self.report_free(name, &json!({"nvidia.com/gpu": gpus, "pods": 100}), true);
     }
@@ -199,19 +208,29 @@ fn owners_take_turns_and_a_burst_overbooks_no_member() {
 #[test]
 fn a_raised_quota_starts_the_waiting_job() {
     let mut federation = Federation::with_gpus(&[("acme-1", 8)]);
-    let set_quota = |federation: &mut Federation, gpus: u64| {
-        let limits = [("nvidia.com/gpu".to_owned(), gpus * 1_000)].into();
-        let published = [("acme-1".parse().unwrap(), limits)].into();
-        let team = crate::usage::Team::of(&key("acme/lab/a"));
-        federation.state.standards.quotas.insert(team, published);
-    };
-    set_quota(&mut federation, 1);
+    federation.limit_gpus(1);
     federation.submit("acme/lab/a", &job(1));
     assert_eq!(federation.starts(), "a in acme-1");
     federation.submit("acme/lab/b", &job(1));
     assert_eq!(federation.position("acme/lab/b").unwrap(), "1");
-    set_quota(&mut federation, 2);
+    federation.limit_gpus(2);
     assert_eq!(federation.starts(), "b in acme-1");
+}
+
+#[test]
+fn no_younger_job_takes_the_quota_that_a_large_job_waits_for() {
+    let mut federation = Federation::with_gpus(&[("acme-1", 8)]);
+    federation.limit_gpus(2);
+    federation.submit(TUNE, &job(1));
+    assert_eq!(federation.starts(), "tune in acme-1");
+    federation.submit("acme/lab/large", &job(2));
+    federation.submit("acme/lab/small", &job(1));
+    federation.submit("acme/lab/plain", &job(0));
+    federation.submit("acme/other/small", &job(1));
+    assert_eq!(federation.starts(), "plain in acme-1, small in acme-1");
+    assert_eq!(federation.position("acme/lab/small").unwrap(), "2");
+    federation.report_end("acme-1", false);
+    assert!(federation.starts().starts_with("large in acme-1"));
 }
 
 #[test]

@@ -197,6 +197,101 @@ fn a_job_waits_for_the_quota_unless_it_is_larger_than_the_quota() {
     assert_eq!(ledger.used_gpus(), 3);
 }
 
+fn cron_job(policy: &str) -> Value {
+    let job = with_gpu("batch/v1/Job", "parallelism", 2);
+    let spec = json!({"schedule": "@daily", "concurrencyPolicy": policy, "jobTemplate": {"spec": job["spec"]}});
+    json!({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "web"}, "spec": spec})
+}
+
+fn custom(version: &str, kind: &str) -> Value {
+    let spec = json!({"instances": 3, "resources": {"limits": {GPU: 1}}});
+    json!({"apiVersion": version, "kind": kind, "metadata": {"name": "web"}, "spec": spec})
+}
+
+fn with_overridden_gpus(gpus: &Value) -> WorkloadSpec {
+    let path = "/spec/template/spec/containers/0/resources/limits/nvidia.com~1gpu";
+    let change = json!([{"patch": [{"op": "replace", "path": path, "value": gpus}]}]);
+    WorkloadSpec {
+        overrides: serde_json::from_value(change).unwrap(),
+        ..replicas(Mode::Divided, 1)
+    }
+}
+
+#[test]
+fn a_quota_counts_cron_jobs_and_databases_from_level_5_on() {
+    let mut ledger = Ledger::with_standards();
+    accepted(ledger.ask(1, &quota(9)));
+    ledger.put(spec_of(
+        Mode::Divided,
+        vec![
+            cron_job("Forbid"),
+            custom("postgresql.cnpg.io/v1", "Cluster"),
+        ],
+    ));
+    for (level, used) in [(Level::STANDARDS, 0), (Level::STRICT_QUOTAS, 5)] {
+        ledger.state.level = level;
+        assert_eq!(ledger.used_gpus(), used);
+    }
+}
+
+#[test]
+fn a_quota_refuses_new_pods_that_it_cannot_count() {
+    let of = |manifest| spec_of(Mode::Divided, vec![manifest]);
+    for (resource, spec, remedy) in [
+        (
+            "cpu",
+            replicas(Mode::Divided, 1),
+            "set its `resources.requests.cpu`",
+        ),
+        (
+            GPU,
+            of(with_gpu("apps/v1/DaemonSet", "minReadySeconds", 1)),
+            "on each node",
+        ),
+        (GPU, of(cron_job("Allow")), "`concurrencyPolicy: Forbid`"),
+        (
+            GPU,
+            of(custom("example.com/v1", "Model")),
+            "an unknown number of pods",
+        ),
+        (
+            GPU,
+            with_overridden_gpus(&json!(8)),
+            "lower them by overrides",
+        ),
+        (
+            GPU,
+            with_overridden_gpus(&json!("$(member:gpus)")),
+            "lower them by overrides",
+        ),
+    ] {
+        let mut ledger = Ledger::with_standards();
+        let quotas = [(
+            "shop".parse().unwrap(),
+            [(resource.to_owned(), 99_000)].into(),
+        )]
+        .into();
+        accepted(ledger.ask(1, &Command::PublishQuotas { quotas }));
+        ledger.state.level = Level::STANDARDS;
+        ledger.put(spec.clone());
+        ledger.state.level = Level::STRICT_QUOTAS;
+        let why = ledger.refused(1, &ledger.put_of("acme/shop/new", spec.clone()));
+        assert!(
+            why.starts_with(QUOTA_EXCEEDED) && why.contains(remedy),
+            "{why}"
+        );
+        ledger.put(WorkloadSpec {
+            priority: 1,
+            ..spec
+        });
+    }
+    let mut ledger = Ledger::with_standards();
+    ledger.state.level = Level::STRICT_QUOTAS;
+    accepted(ledger.ask(1, &quota(1)));
+    ledger.put(with_overridden_gpus(&json!(0)));
+    assert_eq!(ledger.used_gpus(), 1);
+}
+
 #[test]
 fn usage_counts_once_at_the_lowest_price_of_a_week_and_is_marked_above_its_ceiling() {
     let mut ledger = Ledger::with_standards();
