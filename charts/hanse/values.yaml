@@ -32,6 +32,9 @@ jurisdictions: {}
 # Measured: capacity is limited by the current nodes, and only replicas that fit are scheduled here. The operator reads
 # nodes and pods to measure it. Elastic: nodes are added for pending pods, so capacity is unlimited.
 capacity: Measured
+# With Elastic: the resources that new nodes can have, such as [cpu, memory] in a cluster without GPUs. A pod that requests an unlisted
+# extended resource is not placed here. An empty list stands for all resources.
+elasticResources: []
 
 # Set exactly one of the three. The operator ignores them once its volume holds the data of a member.
 federation:

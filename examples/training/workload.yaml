@@ -35,6 +35,7 @@ spec:
                   spec:
                     restartPolicy: Never
                     securityContext: {runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000, seccompProfile: {type: RuntimeDefault}}
+                    tolerations: [{key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}]
                     containers:
                       - name: train
                         image: registry.example/trainer:1

@@ -386,6 +386,7 @@ fn template(name: &str, owner: &str, directory: &TempDir) -> Settings {
         },
         groups: Groups::default(),
         capacity: CapacityPolicy::default(),
+        elastic_resources: Vec::new(),
         replaces_cluster: None,
         notify_url: None,
         prometheus_url: None,

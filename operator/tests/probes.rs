@@ -56,6 +56,7 @@ fn newcomer(data_dir: &std::path::Path) -> Settings {
         timings: AskedTimings::default(),
         groups: Groups::default(),
         capacity: CapacityPolicy::default(),
+        elastic_resources: Vec::new(),
         replaces_cluster: None,
         notify_url: None,
         prometheus_url: None,

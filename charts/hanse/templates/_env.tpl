@@ -59,6 +59,10 @@
 {{- end }}
 - name: HANSE_CAPACITY
   value: {{ (.Values.capacity | default "Measured") | quote }}
+{{- with .Values.elasticResources }}
+- name: HANSE_ELASTIC_RESOURCES
+  value: {{ join "," . | quote }}
+{{- end }}
 {{- /* The operator reads these two only when it founds a federation. */}}
 {{- with .Values.timings.lease }}
 - name: HANSE_LEASE

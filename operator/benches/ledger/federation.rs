@@ -168,6 +168,7 @@ fn settings(name: &str, entry: Entry, votes: Votes, directory: &Path) -> Result<
         },
         groups: Groups::default(),
         capacity: CapacityPolicy::default(),
+        elastic_resources: Vec::new(),
         replaces_cluster: None,
         notify_url: None,
         prometheus_url: None,

@@ -52,7 +52,7 @@ mod usage;
 mod workloads;
 
 pub use hanse_operator_member::cluster::terms::{Publication, Terms, TermsSender, terms};
-pub use member::capacity::report_capacity;
+pub use member::capacity::{report_capacity, report_capacity_with};
 pub(crate) use member::hosting_policy;
 pub use problems::{Accepted, Notes, Problem, Problems};
 #[doc(hidden)]

@@ -179,6 +179,14 @@ pub struct RunArguments {
     /// Whether capacity is limited by the current nodes (Measured), or nodes are added for pending pods (Elastic)
     #[arg(long, env = "HANSE_CAPACITY", value_enum, default_value_t)]
     pub capacity: CapacityPolicy,
+    /// With --capacity=Elastic, a resource that new nodes can have (repeatable). A pod that requests an unlisted extended resource, such as a
+    /// GPU, is then not placed here [default: all resources]
+    #[arg(
+        long = "elastic-resource",
+        env = "HANSE_ELASTIC_RESOURCES",
+        value_delimiter = ','
+    )]
+    pub elastic_resources: Vec<String>,
     /// Lease duration: time without a heartbeat before a member is lost. Used only when founding a federation [default: 5s]. Afterwards the
     /// federation's timings apply, and a differing flag is reported and ignored
     #[arg(long, env = "HANSE_LEASE", value_parser = humantime::parse_duration)]
@@ -308,6 +316,8 @@ pub struct Settings {
     /// What users of this cluster may write as a domicile besides.
     pub groups: Groups,
     pub capacity: CapacityPolicy,
+    /// The resources that the new nodes of an elastic cluster can have; empty for all resources.
+    pub elastic_resources: Vec<String>,
     pub timings: AskedTimings,
     pub notify_url: Option<String>,
     /// The Prometheus for the gates of rollouts.
@@ -358,6 +368,7 @@ impl RunArguments {
             },
             groups: self.groups()?,
             capacity: self.capacity,
+            elastic_resources: self.elastic_resources.clone(),
             timings: self.timings()?,
             notify_url: self.notify_url.clone(),
             prometheus_url: self.prometheus_url.clone(),

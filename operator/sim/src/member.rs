@@ -284,6 +284,7 @@ impl SimulatedMember {
             },
             groups: Groups::default(),
             capacity: CapacityPolicy::default(),
+            elastic_resources: Vec::new(),
             replaces_cluster: None,
             notify_url: None,
             prometheus_url: None,

@@ -152,7 +152,13 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
         stop.run_until_cancelled(Box::pin(keys.rotate(uplink, &local.federations))),
         observe::run(&cluster, uplink, &local, &sender, &problems, given, stop),
         stop.run_until_cancelled(Box::pin(policy)),
-        observe::report_capacity(&cluster.client, uplink, settings.capacity, stop),
+        observe::report_capacity_with(
+            &cluster.client,
+            uplink,
+            settings.capacity,
+            &settings.elastic_resources,
+            stop
+        ),
         realize::run(&cluster, uplink, &terms, membership, metrics, stop),
         report::run(&cluster, uplink, &reported, stop),
         stop.run_until_cancelled(Box::pin(zones)),

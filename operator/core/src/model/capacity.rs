@@ -29,6 +29,7 @@ mod resources;
 mod room;
 
 pub use covered::Covered;
+pub(crate) use demand::device_tolerations;
 pub use demand::{EGRESS, PodDemand};
 pub(crate) use images::is_host;
 pub use images::{ImageNumber, image_number};
@@ -69,7 +70,8 @@ pub struct Capacity {
     pub covers: u64,
     /// Its nodes that take pods.
     pub shapes: Vec<Shape>,
-    /// Whether it gets more nodes when pods wait for them: then `shapes` do not matter.
+    /// Whether it gets more nodes when pods wait for them: then `shapes` only name the devices that these nodes can have. Without a shape,
+    /// they can have any device.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub elastic: bool,
     /// The rest of each namespace's quotas for pods. An unlisted resource is unlimited.
@@ -94,6 +96,21 @@ pub struct Shape {
     /// Their taints.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub taints: Vec<Taint>,
+}
+
+impl Shape {
+    /// The nodes of an elastic member that can have only these resources.
+    #[must_use]
+    pub fn on_demand(resources: &[String]) -> Self {
+        Self {
+            nodes: 1,
+            free: resources
+                .iter()
+                .fold(Resources::default(), |all, name| all.with(name, 1_000))
+                .bounded(),
+            taints: Vec::new(),
+        }
+    }
 }
 
 impl Capacity {

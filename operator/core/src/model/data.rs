@@ -28,6 +28,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 mod volumes;
+mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,6 +50,7 @@ pub use self::{
     selinux::{separates_pods, share_selinux_level},
     sets::keep_claim_size,
     snapshot::{SNAPSHOT_LABEL, Snapshot},
+    zones::DeviceZones,
 };
 pub(crate) use self::{
     cloudnative_pg::SKIP_ARCHIVING,

@@ -1,10 +1,10 @@
-//! Gives a workload's objects this cluster's names for their classes and the `SELinux` level that its nodes need, and looks for the
-//! prerequisites of a source's application before a failover needs them.
+//! Gives a workload's objects this cluster's names for their classes, and the `SELinux` level and the zones that its nodes need. Looks for
+//! the prerequisites of a source's application before a failover needs them.
 
 use std::{sync::Arc, time::Duration};
 
 use hanse_core::{
-    data::{separates_pods, share_selinux_level},
+    data::{DeviceZones, separates_pods, share_selinux_level},
     source::{Classes, Prerequisite},
     workload::GroupKind,
 };
@@ -23,16 +23,24 @@ const SEARCH_EVERY: Duration = Duration::from_secs(30);
 /// The same while a user waits for the effect of a remedy.
 const SEARCH_AGAIN: Duration = Duration::from_secs(5);
 
-/// A cluster seldom gets nodes with another operating system.
+/// A cluster seldom gets nodes with another operating system, or with GPUs in another zone.
 const SAMPLE_NODES_EVERY: Duration = Duration::from_mins(10);
-const SAMPLED_NODES: u32 = 100;
+const SAMPLED_NODES: u32 = 250;
 
 pub(super) struct Prerequisites<'a> {
     pub(super) stores: &'a Stores<'a>,
     /// The classes, and when they were listed. `None` inside if the operator may not list them.
     pub(super) classes: Mutex<Option<(Instant, Option<Arc<Classes>>)>>,
-    /// Whether a node has been seen to separate pods by `SELinux` categories, and when the nodes were listed.
-    pub(super) nodes: Mutex<Option<(Instant, bool)>>,
+    /// The facts about the nodes, and when the nodes were listed.
+    pub(super) nodes: Mutex<Option<(Instant, Arc<Nodes>)>>,
+}
+
+/// The facts about all nodes that this process has seen. None is forgotten, because each change restarts pods.
+#[derive(Clone, Default)]
+pub(super) struct Nodes {
+    /// Whether a node separates pods by `SELinux` categories.
+    separates_pods: bool,
+    zones: DeviceZones,
 }
 
 /// The result for one round.
@@ -57,10 +65,14 @@ impl Checked {
 
 impl Prerequisites<'_> {
     pub(super) async fn check(&self, built: &mut Built<'_>) -> Result<Checked, CallError> {
-        if built.verified.spec().copies_volumes() && self.has_separating_nodes().await? {
-            built.separates_pods = true;
+        if built.verified.spec().copies_volumes() {
+            let nodes = self.nodes().await?;
+            built.separates_pods = nodes.separates_pods;
             for wanted in &mut built.objects {
-                share_selinux_level(&mut wanted.object, built.verified.key());
+                nodes.zones.steer(&mut wanted.object);
+                if nodes.separates_pods {
+                    share_selinux_level(&mut wanted.object, built.verified.key());
+                }
             }
         }
         let (verified, key) = (&built.verified, built.verified.key());
@@ -160,13 +172,12 @@ impl Prerequisites<'_> {
         }
     }
 
-    /// The answer never returns to `false`, because each change restarts pods.
-    async fn has_separating_nodes(&self) -> Result<bool, CallError> {
-        let known = *self.nodes.lock();
-        if let Some((listed, separates)) = known
-            && (separates || listed.elapsed() < SAMPLE_NODES_EVERY)
+    async fn nodes(&self) -> Result<Arc<Nodes>, CallError> {
+        let known = self.nodes.lock().clone();
+        if let Some((listed, facts)) = &known
+            && listed.elapsed() < SAMPLE_NODES_EVERY
         {
-            return Ok(separates);
+            return Ok(facts.clone());
         }
         let (api, some) = (
             Api::<Node>::all(self.stores.client.clone()),
@@ -176,10 +187,15 @@ impl Prerequisites<'_> {
             Err(error) if error.is_transient() && known.is_none() => return Err(error),
             listed => listed.map(|list| list.items).unwrap_or_default(),
         };
-        let mut systems = nodes.into_iter().filter_map(|node| node.status?.node_info);
-        let separates = systems.any(|system| separates_pods(&system.os_image));
-        *self.nodes.lock() = Some((Instant::now(), separates));
-        Ok(separates)
+        let mut facts = known.map(|(_, facts)| facts).unwrap_or_default();
+        let changed = Arc::make_mut(&mut facts);
+        for node in nodes {
+            changed.zones.add(&json!(node));
+            let system = node.status.and_then(|status| status.node_info);
+            changed.separates_pods |= system.is_some_and(|system| separates_pods(&system.os_image));
+        }
+        *self.nodes.lock() = Some((Instant::now(), facts.clone()));
+        Ok(facts)
     }
 
     async fn classes(&self) -> Result<Option<Arc<Classes>>, CallError> {

@@ -73,6 +73,7 @@ impl WitnessArguments {
             attributes,
             groups: Groups::default(),
             capacity: CapacityPolicy::default(),
+            elastic_resources: Vec::new(),
             timings: AskedTimings::default(),
             notify_url: None,
             prometheus_url: None,

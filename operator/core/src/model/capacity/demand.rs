@@ -47,10 +47,14 @@ impl PodDemand {
         let resources = asked
             .plus(&Resources::of(&spec["overhead"]))
             .plus(&Resources::one_pod());
-        let tolerations = items("tolerations").filter_map(toleration);
+        let resources = resources.bounded();
+        let for_devices = device_tolerations(&resources);
+        let tolerations = items("tolerations")
+            .chain(&for_devices)
+            .filter_map(toleration);
         Self {
-            resources: resources.bounded(),
             tolerations: tolerations.take(MAX_RESOURCES).collect(),
+            resources,
             egress: 0,
         }
     }
@@ -63,6 +67,15 @@ impl PodDemand {
         let asked = replaced(Resources::of(&usual), &self.resources);
         asked.with(EGRESS, self.egress)
     }
+}
+
+/// The tolerations that the admission plugin `ExtendedResourceToleration` gives a pod with these requests. Managed clusters run that
+/// plugin, and taint their GPU nodes with the name of the resource.
+pub(crate) fn device_tolerations(requests: &Resources) -> Vec<Value> {
+    let devices = requests.devices();
+    devices
+        .map(|name| json!({"key": name, "operator": "Exists", "effect": "NoSchedule"}))
+        .collect()
 }
 
 /// The requests of a container. A limit without a request is one.

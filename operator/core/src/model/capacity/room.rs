@@ -84,8 +84,19 @@ impl Room {
     /// With more nodes.
     #[must_use]
     pub fn with(mut self, shapes: impl IntoIterator<Item = Shape>) -> Self {
-        self.shapes.extend(shapes);
+        if !(self.elastic && self.shapes.is_empty()) {
+            self.shapes.extend(shapes);
+        }
         self
+    }
+
+    /// A device of `pod` that no node of this elastic member can have.
+    pub(crate) fn missing_device<'a>(&self, pod: &'a PodDemand) -> Option<&'a str> {
+        if !self.elastic || self.shapes.is_empty() {
+            return None;
+        }
+        let mut devices = pod.resources.devices();
+        devices.find(|device| !self.shapes.iter().any(|shape| shape.free.has(device)))
     }
 
     /// The room once other pods have ended; `None` if no node has the kinds of resources that one of `pods` asks for.
@@ -109,7 +120,7 @@ impl Room {
         let quota = self.quota();
         let allowed = quota.map_or(u32::MAX, |(_, left)| left.allows(&pod.resources));
         if self.elastic {
-            return allowed;
+            return self.missing_device(pod).map_or(allowed, |_| 0);
         }
         let shapes = self.shapes.iter();
         let held = shapes.fold(0, |sum: u32, shape| sum.saturating_add(shape.holds(pod)));
@@ -323,6 +334,32 @@ mod tests {
             Room::default().objection(&train),
             "none of its nodes is ready"
         );
+    }
+
+    #[test]
+    fn a_pod_tolerates_the_taint_of_a_device_that_it_requests() {
+        let gpus = json!({"cpu": "8", "pods": 10, "nvidia.com/gpu": 4});
+        let room = room(vec![shape(1, &gpus, Some("nvidia.com/gpu"))]);
+        assert_eq!(room.holds(&pod(&json!({"nvidia.com/gpu": 1}))), 4);
+        assert_eq!(room.holds(&pod(&json!({"cpu": 1, "nvidia.com/gpu": 0}))), 0);
+    }
+
+    #[test]
+    fn an_elastic_member_has_only_the_devices_that_it_lists() {
+        let holds = |listed: Option<&str>, requests| {
+            let shapes = Vec::from_iter(listed.map(|name| Shape::on_demand(&[name.to_owned()])));
+            let capacity = Capacity {
+                shapes,
+                elastic: true,
+                ..Capacity::default()
+            };
+            Room::of(&capacity).holds(&pod(&requests))
+        };
+        let gpus = || json!({"cpu": 9, "nvidia.com/gpu": 8});
+        assert_eq!(holds(None, gpus()), u32::MAX);
+        assert_eq!(holds(Some("nvidia.com/gpu"), gpus()), u32::MAX);
+        assert_eq!(holds(Some("cpu"), gpus()), 0);
+        assert_eq!(holds(Some("cpu"), json!({"memory": "1Ti"})), u32::MAX);
     }
 
     #[test]

@@ -8,6 +8,7 @@ use super::{
     sets::{INDEX_LABEL, SET_LABEL, VolumeSet},
 };
 use crate::{
+    capacity::{PodDemand, device_tolerations},
     id::WorkloadKey,
     json::Json,
     model::fields::items,
@@ -69,13 +70,11 @@ pub(super) fn deployment(site: &Site<'_>, set: &VolumeSet<'_>, all: &[VolumeSet<
     let (name, labels) = set.endpoint(site.key);
     let annotations = json!({WAVE_ANNOTATION: MOVER_WAVE.to_string(), STOP_ANNOTATION: "None"});
     // A new circle means a new password, which a running pod would get a minute late.
-    let mut pod_annotations = json!({"hanse.dev/circle": site.spec.sealed.as_ref().map(|it| it.circle.to_string()).unwrap_or_default()});
+    let pod_annotations = json!({"hanse.dev/circle": site.spec.sealed.as_ref().map(|it| it.circle.to_string()).unwrap_or_default()});
     let mut pod_labels = labels.clone();
     pod_labels[DATA_NODE_LABEL] = json!(site.key.id());
-    // A mesh's proxy would refuse the operator's polls and the gateway's connections.
-    pod_labels["sidecar.istio.io/inject"] = json!("false");
-    pod_labels["istio.io/dataplane-mode"] = json!("none");
-    pod_annotations["linkerd.io/inject"] = json!("disabled");
+    let mut metadata = json!({"labels": pod_labels, "annotations": pod_annotations});
+    keep_out_of_meshes(&mut metadata);
     let mut pod = pod(site, set);
     inherit(&mut pod, site.spec, set);
     if set.is_sole {
@@ -87,9 +86,16 @@ pub(super) fn deployment(site: &Site<'_>, set: &VolumeSet<'_>, all: &[VolumeSet<
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name, "annotations": annotations},
         "spec": {
             "replicas": u8::from(site.role != Role::Diverged), "strategy": {"type": "Recreate"}, "selector": {"matchLabels": labels},
-            "template": {"metadata": {"labels": pod_labels, "annotations": pod_annotations}, "spec": pod},
+            "template": {"metadata": metadata, "spec": pod},
         },
     })
+}
+
+/// A mesh's proxy would refuse the operator's polls, and the connections of gateways and movers.
+pub(super) fn keep_out_of_meshes(pod_metadata: &mut Value) {
+    pod_metadata["labels"]["sidecar.istio.io/inject"] = json!("false");
+    pod_metadata["labels"]["istio.io/dataplane-mode"] = json!("none");
+    pod_metadata["annotations"]["linkerd.io/inject"] = json!("disabled");
 }
 
 fn pod(site: &Site<'_>, set: &VolumeSet<'_>) -> Value {
@@ -174,6 +180,12 @@ fn inherit(mover: &mut Value, spec: &WorkloadSpec, set: &VolumeSet<'_>) {
     ] {
         if let Some(value) = pod.get(field) {
             mover[field] = value.into();
+        }
+    }
+    // The mover requests no device, so no admission plugin lets it join its pod on a node with GPUs.
+    for toleration in device_tolerations(&PodDemand::of(&pod.into()).resources) {
+        if !items(mover, "/tolerations").any(|known| *known == toleration) {
+            prepend(mover, "tolerations", toleration);
         }
     }
     // By default the kubelet adds the group's rights to every file at each start of a pod.

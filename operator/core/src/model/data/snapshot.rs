@@ -3,7 +3,10 @@
 
 use serde_json::{Value, json};
 
-use super::driver::{CLAIM, SNAPSHOT_KIND, object_name, owned_by};
+use super::{
+    driver::{CLAIM, SNAPSHOT_KIND, object_name, owned_by},
+    mover::keep_out_of_meshes,
+};
 use crate::{id::WorkloadKey, model::fields::items};
 
 /// The label of these objects and of the reader's pod, with the id of the mover's order.
@@ -115,14 +118,16 @@ impl<'a> Snapshot<'a> {
         let mut pod = self.template.clone();
         pod["containers"] = json!([{
             "name": "reader", "image": mover["image"], "securityContext": mover["securityContext"], "resources": mover["resources"],
-            "args": ["read-snapshot", format!("--listen=0.0.0.0:{}", Self::PORT)], "volumeMounts": mounts,
+            "args": ["read-snapshot", format!("--listen=[::]:{}", Self::PORT)], "volumeMounts": mounts,
         }]);
         pod["volumes"] = json!(volumes);
         if let Some(affinity) = pod["affinity"].as_object_mut() {
             affinity.remove("podAffinity");
         }
         let labels = json!({SNAPSHOT_LABEL: self.order.to_string()});
-        let spec = json!({"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}});
+        let mut metadata = json!({"labels": labels});
+        keep_out_of_meshes(&mut metadata);
+        let spec = json!({"selector": {"matchLabels": labels}, "template": {"metadata": metadata, "spec": pod}});
         self.object("apps/v1", "Deployment", &spec)
     }
 }

@@ -237,6 +237,11 @@ pub(crate) fn objection(room: &Room, least: &[Demands]) -> String {
     if let Some(why) = pods.find_map(|pod| room.quota_objection(pod)) {
         return format!("it has no room: {why}");
     }
+    if let Some(device) = demands.iter().find_map(|(pod, _)| room.missing_device(pod)) {
+        return format!(
+            "it has no room: a pod asks for {device}, which is not in its chart value `elasticResources`"
+        );
+    }
     let why = match demands.iter().find(|(pod, _)| room.holds(pod) == 0) {
         Some((pod, _)) => room.objection(pod),
         None => "its nodes do not hold all of the workload's pods at once".to_owned(),

@@ -21,7 +21,7 @@ use std::{
 
 use futures::{Stream, StreamExt, future::BoxFuture, stream::select_all};
 use hanse_core::{
-    capacity::{Capacity, Covered, MAX_WAITING, Measure, Node},
+    capacity::{Capacity, Covered, MAX_WAITING, Measure, Node, Shape},
     level::Level,
     slice::{Reports, Slice},
     workload::Demands,
@@ -61,8 +61,23 @@ pub fn report_capacity<'a>(
     policy: CapacityPolicy,
     stop: &'a CancellationToken,
 ) -> BoxFuture<'a, ()> {
+    report_capacity_with(client, uplink, policy, &[], stop)
+}
+
+/// The same for a cluster whose new nodes can have only `elastic_resources`, unless that list is empty.
+#[doc(hidden)]
+#[must_use]
+pub fn report_capacity_with<'a>(
+    client: &'a Client,
+    uplink: &'a Uplink,
+    policy: CapacityPolicy,
+    elastic_resources: &'a [String],
+    stop: &'a CancellationToken,
+) -> BoxFuture<'a, ()> {
     Box::pin(async move {
-        let reporter = Reporter::new(uplink, policy);
+        let mut reporter = Reporter::new(uplink, policy);
+        reporter.on_demand =
+            (!elastic_resources.is_empty()).then(|| Shape::on_demand(elastic_resources));
         stop.run_until_cancelled(reporter.run(client)).await;
     })
 }
@@ -79,6 +94,8 @@ struct Reporter<'a> {
     measure: Measure,
     covered: Covered,
     policy: CapacityPolicy,
+    /// The nodes that an elastic cluster can get, if its owner has listed their resources.
+    on_demand: Option<Shape>,
     /// The kinds of which the list is not complete.
     incomplete: BTreeSet<&'static str>,
     /// The origin of this clock.
@@ -92,6 +109,7 @@ impl<'a> Reporter<'a> {
             measure: Measure::default(),
             covered: Covered::default(),
             policy,
+            on_demand: None,
             incomplete: BTreeSet::new(),
             started: Instant::now(),
         }
@@ -189,7 +207,7 @@ impl<'a> Reporter<'a> {
     fn report(&mut self) -> Option<Instant> {
         let now = self.started.elapsed();
         let mut waiting = self.measure.waiting();
-        let mut quotas = BTreeMap::new();
+        let (mut quotas, mut on_demand) = (BTreeMap::new(), None);
         if let Some(slice) = self.uplink.slice().borrow().as_ref() {
             let reports = self.uplink.reports();
             waiting.extend(absent_pods(slice, &reports));
@@ -200,18 +218,18 @@ impl<'a> Reporter<'a> {
             self.covered.observe(now, rows);
             // An older leader would take a member that is never full and says more than that for one without nodes.
             if slice.federation.level >= Level::QUOTAS {
-                quotas = self.measure.quotas();
+                (quotas, on_demand) = (self.measure.quotas(), self.on_demand.clone());
             }
         }
         let (covers, again) = self.covered.covers(now);
         if self.incomplete.is_empty() {
             self.uplink.report_capacity(match self.measure.shapes() {
                 // A cluster without nodes runs its pods elsewhere, or does not show its pods.
-                None if quotas.is_empty() => OwnCapacity::Elastic,
+                None if quotas.is_empty() && on_demand.is_none() => OwnCapacity::Elastic,
                 shapes => OwnCapacity::Measured(Arc::new(Capacity {
                     covers,
                     elastic: shapes.is_none(),
-                    shapes: shapes.unwrap_or_default(),
+                    shapes: shapes.unwrap_or_else(|| Vec::from_iter(on_demand)),
                     quotas,
                     waiting,
                     images: self.measure.images(),

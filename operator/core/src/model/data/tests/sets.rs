@@ -199,3 +199,32 @@ fn a_follower_pulls_each_image_beside_the_mover_of_its_pod() {
     );
     assert_eq!(api["imagePullSecrets"], json!([{"name": "registry"}]));
 }
+
+#[test]
+fn the_mover_of_a_pod_with_a_gpu_tolerates_its_nodes_and_prefers_their_zone() {
+    let mut trainer = set(&json!({"resources": {"requests": {"storage": "1Gi"}}}));
+    trainer["spec"]["template"]["spec"]["containers"][0] =
+        json!({"resources": {"limits": {"nvidia.com/gpu": 1}}});
+    let mut zones = DeviceZones::default();
+    for (zone, gpus) in [("a", "0"), ("b", "4")] {
+        let labels = json!({"topology.kubernetes.io/zone": zone});
+        zones.add(&json!({"metadata": {"labels": labels}, "status": {"allocatable": {"nvidia.com/gpu": gpus}}}));
+    }
+    let steered = |spec| {
+        let mut mover = movers(&spec, FOLLOWER).remove(0);
+        zones.steer(&mut mover);
+        mover["spec"]["template"]["spec"].take()
+    };
+    let pod = steered(spec("Volumes", trainer));
+    assert_eq!(
+        pod["tolerations"],
+        json!([{"key": "nvidia.com/gpu", "operator": "Exists", "effect": "NoSchedule"}])
+    );
+    let wish =
+        &pod["affinity"]["nodeAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"][0];
+    assert_eq!(
+        wish["preference"]["matchExpressions"][0]["values"],
+        json!(["b"])
+    );
+    assert_eq!(steered(files())["affinity"]["nodeAffinity"], Value::Null);
+}
