@@ -42,6 +42,8 @@ spec:
             - hard
             type: object
           status:
+            default:
+              observedGeneration: 0
             description: The use of the namespace's quota.
             properties:
               conditions:

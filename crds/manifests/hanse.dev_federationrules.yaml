@@ -132,6 +132,8 @@ spec:
             - revision
             type: object
           status:
+            default:
+              observedGeneration: 0
             description: The state of the vote.
             properties:
               conditions:

@@ -80,8 +80,13 @@ fn to_yaml(crd: &CustomResourceDefinition) -> Result<String, serde_yaml::Error> 
 
 /// Corrects what the derive cannot be told, in every schema of a definition.
 fn as_installed(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
-    let is_applied_by_users =
-        ["FederatedWorkload", "HostingPolicy"].contains(&crd.spec.names.kind.as_str());
+    let is_applied_by_users = [
+        "FederatedQuota",
+        "FederatedWorkload",
+        "FederationRules",
+        "HostingPolicy",
+    ]
+    .contains(&crd.spec.names.kind.as_str());
     let versions = crd.spec.versions.iter_mut();
     for schema in
         versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut())
