@@ -64,7 +64,7 @@ peer:
     loadBalancerClass: ""
     annotations: {}
 
-# docs/guarantees.md derives the duration of a failover from these.
+# docs/concepts/guarantees.md derives the duration of a failover from these.
 timings:
   # Used only by the member that founds the federation (federation.found), when it founds it. Afterwards all members use
   # the timings that are stored in the federation; the operator logs and ignores a differing value here.
@@ -141,18 +141,32 @@ rbac:
       resources: [volumesnapshots]
     - apiGroups: [monitoring.coreos.com]
       resources: [podmonitors, probes, prometheusrules, servicemonitors]
-  # More kinds, without repeating the list above: [{apiGroups: [cert-manager.io], resources: [certificates]}]
+    - apiGroups: [cert-manager.io]
+      resources: [certificates, issuers]
+    - apiGroups: [postgresql.cnpg.io]
+      resources: [clusters, poolers]
+    - apiGroups: [jobset.x-k8s.io]
+      resources: [jobsets]
+    - apiGroups: [leaderworkerset.x-k8s.io]
+      resources: [leaderworkersets]
+    - apiGroups: [ray.io]
+      resources: [rayjobs]
+    - apiGroups: [trainer.kubeflow.org]
+      resources: [trainjobs]
+    - apiGroups: [keda.sh]
+      resources: [scaledjobs, scaledobjects, triggerauthentications]
+  # More kinds, without repeating the list above: [{apiGroups: [kafka.strimzi.io], resources: [kafkatopics]}]
   extraKinds: []
   # Let workloads contain the charts of operators: roles and bindings (with `escalate` and `bind`), CRDs, admission webhooks and
   # policies, APIServices, and `list` on every kind. Warning: an author of workloads in a namespace that may have cluster-scoped
   # objects, in any cluster of this owner, can become cluster-admin here.
   operators: false
   # Let workloads take over running applications with volumes or Roles in this cluster, and let it follow an application with Roles:
-  # docs/federate.md. It adds an admission policy, a webhook for the pods in namespaces with the label hanse.dev/source=allowed, and the
+  # docs/guides/helm-releases.md. It adds an admission policy, a webhook for the pods in namespaces with the label hanse.dev/source=allowed, and the
   # rights to create and evict pods there, to annotate ReplicaSets, and to apply Roles that grant no more than workloads have.
   sources: false
   # Let the other clusters of this owner, and guests with `visibility: Exec`, open shells and tunnels into their workloads' pods here:
-  # docs/logs.md. The operator gets the rights to pods/exec and pods/portforward.
+  # docs/operations/debugging.md. The operator gets the rights to pods/exec and pods/portforward.
   exec: false
   # Namespaces whose workloads may contain cluster-scoped objects here, in addition to the namespaces labelled hanse.dev/cluster-scoped=allowed.
   # ["*"] allows all. Never applies to guests.
@@ -161,7 +175,7 @@ rbac:
   # no name here, the operator applies with its own RBAC permissions.
   workloadRole: ""
 
-# The grants of the HostingPolicy `hanse`, which lets other owners run workloads here: docs/hosting.md.
+# The grants of the HostingPolicy `hanse`, which lets other owners run workloads here: docs/guides/hosting.md.
 # [{owner: beta, namespaces: ["*"], preset: Application}]
 hostingPolicy:
   grants: []
@@ -175,7 +189,7 @@ placement:
   # The other owners that may host a workload without `placement.owners`. null: any owner that grants it. []: own clusters only.
   defaultOwners: null
 
-# Host names that follow workloads: docs/traffic.md.
+# Host names that follow workloads: docs/guides/dns.md.
 dns:
   # The DNS zones to serve; the first zone starts the name server. For another owner's workloads: apps.example.com=OWNER.
   zones: []
@@ -194,7 +208,7 @@ dns:
     loadBalancerClass: ""
     annotations: {}
 
-# Services that reach across members: docs/gateways.md.
+# Services that reach across members: docs/guides/services.md.
 gateway:
   enabled: false
   # HOST:PORT at which other members reach the gateway. Defaults to its Service's load balancer. With neither, it is outbound only.

@@ -12,6 +12,3 @@ hostingPolicy:
       gateway: true
 gateway:
   enabled: true
-rbac:
-  extraKinds:
-    - {apiGroups: [postgresql.cnpg.io], resources: [clusters]}

@@ -31,7 +31,7 @@ const MEMBERS: [&str; 3] = ["lubeck", "bergen", "riga"];
 const NAME: &str = "portal.apps.example.com";
 const PASSWORD: &str = "0123456789abcdef";
 const SERVER_IMAGE: &str = "registry.example/openssl:1";
-const VALUES: &str = r#"--set 'dns.zones={apps.example.com}' --set-json 'rbac.extraKinds=[{"apiGroups": ["cert-manager.io"], "resources": ["issuers", "certificates"]}]'"#;
+const VALUES: &str = "--set 'dns.zones={apps.example.com}'";
 
 /// Runs the story. The home is the member that loses power.
 pub async fn run() -> Result<()> {

@@ -1,4 +1,4 @@
-//! Three clusters with gateways, `CloudNativePG`, the grants of `docs/data.md`, and the two examples.
+//! Three clusters with gateways, `CloudNativePG`, the grants of `docs/guides/volumes.md`, and the two examples.
 
 use std::path::{Path, PathBuf};
 
@@ -17,7 +17,7 @@ use crate::{
 /// Each resync uses up the volumes of a copy.
 const VOLUMES: usize = 10;
 
-pub(super) const RIGHTS: &str = r#"--set rbac.sources=true --set-json 'rbac.extraKinds=[{"apiGroups": ["postgresql.cnpg.io"], "resources": ["clusters", "poolers"]}]'"#;
+pub(super) const RIGHTS: &str = "--set rbac.sources=true";
 
 /// Boots the machines with volumes for the copies, and with the operator of `CloudNativePG` if a store needs it.
 pub(super) async fn boot(name: &str, stores: &[Store]) -> Result<RealFleet> {

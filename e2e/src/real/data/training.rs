@@ -22,8 +22,6 @@ use crate::{
 /// The most time of a whole training.
 const TRAINING: Duration = Duration::from_mins(20);
 
-const RIGHTS: &str = r#"--set-json 'rbac.extraKinds=[{"apiGroups": ["jobset.x-k8s.io"], "resources": ["jobsets"]}]'"#;
-
 /// The program that trains.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -130,7 +128,7 @@ async fn boot(trainer: Trainer) -> Result<RealFleet> {
         let job_set = json!({"group": "jobset.x-k8s.io", "kind": "JobSet"});
         additions.extend([("kinds/-", job_set), ("queue", json!("guests"))]);
     }
-    install::with_gateways_and(&fleet, RIGHTS).await?;
+    install::with_gateways(&fleet).await?;
     let patch: Value = additions
         .iter()
         .map(|(field, value)| json!({"op": "add", "path": format!("/spec/grants/0/{field}"), "value": value}))
