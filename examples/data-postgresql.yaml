@@ -1,5 +1,5 @@
 # PostgreSQL with a replica in two more clusters. Pods of the namespace reach the primary as `orders-primary`, wherever it runs.
-# docs/data.md lists the operator, gateways and grants that it needs.
+# docs/guides/postgresql.md lists the operator, gateways and grants that it needs.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,4 +1,4 @@
-# A file server whose volume follows it from cluster to cluster. docs/data.md lists the gateways and grants that it needs.
+# A file server whose volume follows it from cluster to cluster. docs/guides/volumes.md lists the gateways and grants that it needs.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,4 +1,4 @@
-# A web tier in three clusters that uses one Redis, wherever that runs. docs/gateways.md turns on the gateways.
+# A web tier in three clusters that uses one Redis, wherever that runs. docs/guides/services.md turns on the gateways.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,4 +1,4 @@
-# A grant with every limit set, for an owner that you do not trust. docs/hosting.md explains the fields.
+# A grant with every limit set, for an owner that you do not trust. docs/guides/hosting.md explains the fields.
 #
 #   kubectl apply -f examples/hosting-policy-strict.yaml     (in the cluster that hosts)
 #

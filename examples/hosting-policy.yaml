@@ -23,7 +23,7 @@ spec:
         - {kind: Secret}
         - {kind: ServiceAccount}
         - {group: policy, kind: PodDisruptionBudget}
-      # gateway: true # their pods here reach their Services in other clusters: docs/gateways.md
+      # gateway: true # their pods here reach their Services in other clusters: docs/guides/services.md
     # Narrower, for a partner you know by name; several grants add up:
     #
     # - name: north-shop

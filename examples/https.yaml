@@ -1,4 +1,4 @@
-# A host name with a certificate in each host. docs/https.md sets up cert-manager and the Secret `portal-acme`.
+# A host name with a certificate in each host. docs/guides/https.md sets up cert-manager and the Secret `portal-acme`.
 apiVersion: v1
 kind: Namespace
 metadata:

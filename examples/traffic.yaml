@@ -1,4 +1,4 @@
-# A host name that follows a workload from cluster to cluster. docs/traffic.md sets up the zone.
+# A host name that follows a workload from cluster to cluster. docs/guides/dns.md sets up the zone.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -2,6 +2,7 @@
 
 mod conventions;
 mod examples;
+mod links;
 mod manifests;
 mod reference;
 mod wire;

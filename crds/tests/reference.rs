@@ -1,4 +1,4 @@
-//! `docs/api.md` is generated from the CRDs, except its last section, which lists the labels and annotations of the sources.
+//! `docs/reference/api.md` is generated from the CRDs, except its last section, which lists the labels and annotations of the sources.
 
 #![allow(
     clippy::unwrap_used,
@@ -48,9 +48,9 @@ const NOT_KEYS: [&str; 5] = [
     "attestation",
 ];
 
-/// The text of `docs/api.md` after [`KEYS_HEADING`].
+/// The text of `docs/reference/api.md` after [`KEYS_HEADING`].
 fn keys_section() -> &'static str {
-    let page = include_str!("../../docs/api.md");
+    let page = include_str!("../../docs/reference/api.md");
     page.split_once(KEYS_HEADING).unwrap().1
 }
 
@@ -159,13 +159,13 @@ fn the_api_reference_is_generated_from_the_crds() {
     }
     page.push_str(KEYS_HEADING);
     page.push_str(keys_section());
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/api.md");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/api.md");
     if env::var_os("UPDATE_MANIFESTS").is_some() {
         fs::write(&file, &page).unwrap();
     }
     assert!(
         fs::read_to_string(file).unwrap() == page,
-        "docs/api.md is stale; run `.ci/run fix`"
+        "docs/reference/api.md is stale; run `.ci/run fix`"
     );
 }
 
@@ -189,6 +189,6 @@ fn the_api_reference_lists_every_label_and_annotation_and_no_other() {
     let unused: Vec<&String> = listed.difference(&used).collect();
     assert!(
         missing.is_empty() && unused.is_empty(),
-        "the table in docs/api.md lacks the keys {missing:?}, and no source has its keys {unused:?}"
+        "the table in docs/reference/api.md lacks the keys {missing:?}, and no source has its keys {unused:?}"
     );
 }

@@ -173,8 +173,7 @@ fn remove_abandoned(all: &Path) -> io::Result<()> {
 /// The YAML blocks of all pages in `docs/`.
 pub fn yaml_in_docs() -> io::Result<Vec<String>> {
     let mut blocks = Vec::new();
-    for entry in fs::read_dir(root().join("docs"))? {
-        let path = entry?.path();
+    for path in files_below(&root().join("docs"))? {
         if path.extension().is_some_and(|it| it == "md") {
             let page = fs::read_to_string(path)?;
             for rest in page.split("```yaml\n").skip(1) {

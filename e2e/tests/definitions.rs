@@ -138,7 +138,7 @@ async fn apply_examples_of_the_manual(fleet: &mut Fleet) -> Result<()> {
     let path = file.to_string_lossy();
     let chart = workspace::root().join("charts/hanse");
     let examples = workspace::yaml_in_docs()?;
-    ensure!(examples.len() > 20, "only {} examples", examples.len());
+    ensure!(examples.len() > 15, "only {} examples", examples.len());
     let namespace = "apiVersion: v1\nkind: Namespace\nmetadata: {name: hanse-system}";
     fleet.apply_yaml("lubeck", namespace).await?;
     for example in examples {

@@ -1,6 +1,6 @@
 //! The packaged chart and image on real kubelets: three clusters of three owners, installed with the README's commands.
 //!
-//! The story asserts order, never seconds. It prints the seconds that `docs/figures.md` quotes.
+//! The story asserts order, never seconds. It prints the seconds that `docs/reference/benchmarks.md` quotes.
 
 mod gateways;
 mod logs;
@@ -52,7 +52,7 @@ async fn an_application_survives_upgrades_and_the_loss_of_a_cluster() -> Result<
         anyhow::bail!("not run: {obstacle}");
     }
     let mut fleet = RealFleet::start("real-pods", &MEMBERS).await?;
-    install::as_the_readme_says(&fleet).await?;
+    install::as_the_manual_says(&fleet).await?;
     let ticks = Ticks::follow(&fleet);
     let home = fleet.machine(HOME)?;
     home.apply(include_str!("real_pods/web.yaml")).await?;
@@ -177,6 +177,12 @@ async fn twenty_moves_of_a_whole_release_lose_no_write() -> Result<()> {
     let changed_the_server = moves.moves_s.iter().filter(|outage| **outage > 0.0);
     assert_eq!(changed_the_server.count(), 20, "{moves:?}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, WordPress, MariaDB, PostgreSQL, Redis and age: `.ci/run guides` runs it"]
+async fn the_commands_of_all_guides_work_one_after_another() -> Result<()> {
+    Box::pin(data::guides::run()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

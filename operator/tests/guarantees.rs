@@ -1,4 +1,4 @@
-//! The times in `docs/guarantees.md` follow from the constants of the code.
+//! The times in `docs/concepts/guarantees.md` follow from the constants of the code.
 //!
 //! The page has one block between two comments. This test computes that block and compares it with the page. With
 //! `UPDATE_GUARANTEES` set it writes the block instead.
@@ -197,7 +197,7 @@ fn seconds(duration: Duration) -> String {
 }
 
 fn page() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/guarantees.md")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/concepts/guarantees.md")
 }
 
 /// The text before the block, the block, and the text after it.
@@ -220,7 +220,7 @@ fn the_times_on_the_page_follow_from_the_constants() {
     assert_eq!(
         block.trim(),
         computed.trim(),
-        "docs/guarantees.md does not contain the times computed from the constants; \
+        "docs/concepts/guarantees.md does not contain the times computed from the constants; \
          `UPDATE_GUARANTEES=1 cargo test -p hanse-operator guarantees::` writes it"
     );
 }

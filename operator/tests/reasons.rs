@@ -1,4 +1,4 @@
-//! `docs/status.md` lists every reason that a condition of a workload or an Event about it can have, and no other.
+//! `docs/reference/conditions.md` lists every reason that a condition of a workload or an Event about it can have, and no other.
 //!
 //! Checked in the sources: the words in `CamelCase` of the modules that write them.
 
@@ -41,7 +41,7 @@ fn words(text: &str, quote: char) -> BTreeSet<String> {
 
 /// A section of the page for users.
 fn section(title: &str) -> String {
-    let page = read("../docs/status.md");
+    let page = read("../docs/reference/conditions.md");
     let section = page.split(title).nth(1).unwrap();
     section.split("\n## ").next().unwrap().to_owned()
 }

@@ -43,7 +43,7 @@ mod paths {
 
 #[test]
 fn the_manual_replaces_each_released_item_that_is_gone() {
-    let manual = include_str!("../../docs/upgrading.md");
+    let manual = include_str!("../../docs/releases/0.1.0.md");
     let paths = String::from_utf8(fixture("e9f10fb", "paths.rs")).unwrap();
     let gone = paths
         .lines()

@@ -1,4 +1,4 @@
-# Health checks for Argo CD: a merge patch for its ConfigMap argocd-cm. docs/argocd.md lists the results.
+# Health checks for Argo CD: a merge patch for its ConfigMap argocd-cm. docs/guides/gitops.md lists the results.
 #
 #   kubectl patch configmap argocd-cm -n argocd --type=merge --patch-file charts/hanse/files/argocd-health.yaml
 #

@@ -188,7 +188,7 @@ impl Fleet {
         self.kubectl(member, &wait).await.map(drop)
     }
 
-    /// The Secret with the identity of a member whose operator has the flags of [`shared`], as `docs/backups.md` saves it.
+    /// The Secret with the identity of a member whose operator has the flags of [`shared`], as `docs/operations/backups.md` saves it.
     pub async fn identity(&self, member: &str) -> Result<String> {
         let namespace = format!("--namespace={}", names::DEFAULT_NAMESPACE);
         let get = ["get", "secret", SHARED_NAME, "--output=yaml", &namespace];

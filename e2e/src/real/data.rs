@@ -7,6 +7,7 @@ pub mod accidents;
 pub mod blog;
 pub mod gray;
 pub mod guest;
+pub mod guides;
 pub mod harm;
 pub mod in_place;
 mod kueue;

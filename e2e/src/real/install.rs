@@ -1,20 +1,20 @@
-//! Runs the README's install commands, so that these cannot go out of date.
+//! Runs the manual's install commands, so that these cannot go out of date.
 
 use anyhow::{Context, Result, ensure};
 
 use super::{Machine, RealFleet};
 use crate::condition::{SOON, await_condition};
 
-const README: &str = include_str!("../../../README.md");
+const GUIDE: &str = include_str!("../../../docs/installation/helm.md");
 
 const OWNERS: [&str; 3] = ["amber", "fjord", "daugava"];
 
 /// The first machine founds the federation, the others join, and all consent to guests.
-pub async fn as_the_readme_says(fleet: &RealFleet) -> Result<()> {
+pub async fn as_the_manual_says(fleet: &RealFleet) -> Result<()> {
     install(fleet, "").await
 }
 
-/// The same with one gateway pod in each member, by the steps of `docs/gateways.md`.
+/// The same with one gateway pod in each member, by the steps of `docs/guides/services.md`.
 pub async fn with_gateways(fleet: &RealFleet) -> Result<()> {
     with_gateways_and(fleet, "").await
 }
@@ -123,12 +123,12 @@ pub(super) fn block<'a>(page: &'a str, marker: &str) -> Result<&'a str> {
         .skip(1)
         .filter_map(|rest| rest.split("```").next())
         .find(|block| block.contains(marker))
-        .with_context(|| format!("the README has no command with {marker}"))
+        .with_context(|| format!("the page has no command with {marker}"))
 }
 
-/// The README's code block that contains `marker`, with other values for its variables.
+/// The guide's code block that contains `marker`, with other values for its variables.
 fn commands(marker: &str, variables: &str) -> Result<String> {
-    let lines = block(README, marker)?.lines().map(|line| {
+    let lines = block(GUIDE, marker)?.lines().map(|line| {
         if line.starts_with("NAME=") || line.starts_with("OWNER=") {
             variables
         } else {

@@ -18,7 +18,7 @@ async fn an_owner_follows_its_logs_through_the_loss_of_the_leader() -> Result<()
         anyhow::bail!("not run: {obstacle}");
     }
     let mut fleet = RealFleet::start("logs", &MEMBERS).await?;
-    install::as_the_readme_says(&fleet).await?;
+    install::as_the_manual_says(&fleet).await?;
     let ask = "kubectl get federation hanse --output=jsonpath={.status.leader}";
     let leader = fleet.machine(MEMBERS[0])?.shell(ask).await?;
     let [home_name, other] = others(&leader)[..] else {

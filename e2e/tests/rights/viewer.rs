@@ -1,4 +1,4 @@
-//! A user with exactly the roles of `docs/dashboard.md`.
+//! A user with exactly the roles of `docs/operations/debugging.md`.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::HOME;
 
 pub(super) async fn a_viewer_asks_without_a_right_to_config_maps(fleet: &Fleet) -> Result<()> {
-    let page = include_str!("../../../docs/dashboard.md");
+    let page = include_str!("../../../docs/operations/debugging.md");
     let (_, rest) = page.split_once("```yaml\n").context("no roles")?;
     let (roles, _) = rest.split_once("```").context("no end of the roles")?;
     fleet.apply_yaml(HOME, roles).await?;

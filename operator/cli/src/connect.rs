@@ -25,8 +25,8 @@ pub(crate) struct Connection {
     /// Kubeconfig context to use. Defaults to the current context.
     #[arg(long, global = true)]
     context: Option<String>,
-    /// `status`, `dashboard`: show only workloads of this namespace. `pods`, `logs`, `events`, `explain`, `history`, `diff`, `rebalance`, `wrap`: the namespace of the workload. `invite`,
-    /// `check`, `revoke`, `drain`, `backup`, `restore`: the operator's namespace, hanse-system unless given. Others: ignored.
+    /// The namespace of the workload; by default the context's. `status`, `dashboard` and `usage` show only this namespace. For `invite`,
+    /// `check`, `revoke`, `drain`, `backup` and `restore`, the operator's namespace; by default hanse-system.
     #[arg(short, long, global = true)]
     pub(crate) namespace: Option<String>,
     /// When to colour the output; `auto` means on a terminal, unless `NO_COLOR` is set.

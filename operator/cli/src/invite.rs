@@ -203,7 +203,7 @@ it like a password, outside this cluster. When all your clusters are down, run t
     }
     let command = if invite.witness {
         format!(
-            r"Then run this on the witness's machine; docs/witness.md has a systemd unit:
+            r"Then run this on the witness's machine; docs/installation/witness.md has a systemd unit:
 
   hanse-operator witness --name MEMBER-NAME --owner {owner} --data-dir /var/lib/hanse \
     --peer-address HOST:7443 --invitation-file invitation.txt
@@ -217,7 +217,7 @@ it like a password, outside this cluster. When all your clusters are down, run t
     --set member.name=MEMBER-NAME,member.owner={owner},peer.address=HOST:7443,peer.service.type=LoadBalancer \
     --set-file federation.invitation=invitation.txt
 
-  CHART         the chart that `cargo packages` has built, such as target/packages/hanse-0.1.0.tgz"
+  CHART         the chart that `cargo packages` has built, such as target/packages/hanse-0.2.0.tgz"
         )
     };
     format!(

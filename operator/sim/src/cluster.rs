@@ -2,7 +2,7 @@
 //! operator runs.
 //!
 //! A Deployment's pods start some time after it asks for them, and end within their grace period after it does not any more. One
-//! thing is easier than with real machines: after a power cut the operator is faster than the kubelets (docs/robustness.md).
+//! thing is easier than with real machines: after a power cut the operator is faster than the kubelets (docs/development/robustness.md).
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -132,7 +132,7 @@ pub fn plan(
                 until = at + random.millis(100, 1_500);
             }
             if matches!(fault, Fault::Serve(..)) {
-                // As long as it may be for a `Single` to be stopped in time (docs/failover.md).
+                // As long as it may be for a `Single` to be stopped in time (docs/guides/failover.md).
                 until = at + random.millis(300, 3_000);
             }
             repaired = repaired.max(until);

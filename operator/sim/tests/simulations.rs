@@ -79,7 +79,7 @@ const fn first_seen(mutation: Mutation) -> u64 {
     }
 }
 
-/// The simulator's words for the violations that `docs/robustness.md` names for a guard.
+/// The simulator's words for the violations that `docs/development/robustness.md` names for a guard.
 const fn violations(guard: Mutation) -> &'static [&'static str] {
     match guard {
         // A panic of the engine names its file. A replica that is not open, or that gets no log, stays behind the others.
@@ -137,7 +137,7 @@ fn failures(said: &str) -> Vec<(u64, String)> {
 }
 
 /// A missing guard can break another promise first, so the search goes on after such a seed. It ends after ten of them, because the
-/// table in `docs/robustness.md` then names a rare violation instead of the usual violation.
+/// table in `docs/development/robustness.md` then names a rare violation instead of the usual violation.
 const OTHER_FAILURES: usize = 10;
 
 /// Asserts that a seed shows the violation of `guard` while the guard is off, and that this seed passes while the guard is on.

@@ -75,7 +75,7 @@ async fn outages() -> Result<Map<String, Value>> {
         bail!("not run: {obstacle}");
     }
     let mut fleet = RealFleet::start("bench-traffic", &MEMBERS).await?;
-    install::as_the_readme_says(&fleet).await?;
+    install::as_the_manual_says(&fleet).await?;
     upgrade(&fleet, "dns.zones={apps.example.com=amber}").await?;
     let _resolver = fleet.delegate_zone().await?;
     let example = include_str!("../../../../examples/traffic.yaml");

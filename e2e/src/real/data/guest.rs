@@ -1,9 +1,9 @@
 //! An owner with one cluster rehearses in the follower of another owner, which enforces `NetworkPolicies`. The workload then moves there.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::{Clients, Drill, FILES, HOME, Outcomes, setup, survivor::FAILOVER};
+use super::{Clients, Drill, FILES, HOME, Outcomes, setup};
 use crate::{
     Binaries,
     condition::{SOON, await_condition},
@@ -67,12 +67,7 @@ impl Drill {
         });
         refused.await?;
 
-        let mut blocks = FAILOVER
-            .split("```yaml\n")
-            .filter_map(|rest| rest.split("```").next());
-        let weekly = blocks
-            .find(|block| block.contains("kind: CronJob"))
-            .context("the manual has no CronJob")?;
+        let weekly = include_str!("../../../../examples/weekly-rehearsal.yaml");
         let weekly = weekly.replace(
             "shop/blog, --rehearse",
             &format!("shop/files, --rehearse={HOST}"),

@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 
 use crate::{
     condition::{SOON, await_condition},
-    real::{Machine, RealFleet, install},
+    real::{Machine, RealFleet},
     testbed::build_controller,
     workspace,
 };
 
-const MANUAL: &str = include_str!("../../../../docs/jobs.md");
+const QUEUES: &str = include_str!("../../../../examples/training/kueue.yaml");
 
 /// Each controller with the port of its webhooks.
 const CONTROLLERS: [(&str, u16); 2] = [("jobset", 9443), ("kueue", 9444)];
@@ -52,9 +52,8 @@ async fn install_in(machine: &Machine) -> Result<()> {
         machine.apply(&controllers).await
     })
     .await?;
-    let queues = install::block(MANUAL, "kind: ClusterQueue")?;
     await_condition("Kueue accepts the queues", SOON, async || {
-        machine.shell(queues).await
+        machine.apply(QUEUES).await
     })
     .await?;
     Ok(())

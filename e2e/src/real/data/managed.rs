@@ -49,7 +49,7 @@ pub async fn with_assigned_users() -> Result<Outcomes> {
     lose_power(fleet).await
 }
 
-/// The override of `docs/providers.md`.
+/// The override of `docs/installation/providers.md`.
 fn user_override(member: &str, user: u64) -> Value {
     json!({
         "members": {"matchLabels": {"hanse.dev/member": member}}, "manifests": {"kind": "StatefulSet"},

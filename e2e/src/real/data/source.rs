@@ -19,7 +19,7 @@ use crate::{
     workspace,
 };
 
-pub(super) const GUIDE: &str = include_str!("../../../../docs/federate.md");
+pub(super) const GUIDE: &str = include_str!("../../../../docs/guides/helm-releases.md");
 
 pub(super) const SOURCE: &str = "bergen";
 

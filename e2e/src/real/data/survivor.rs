@@ -23,8 +23,8 @@ use crate::{
     workspace,
 };
 
-pub(super) const FAILOVER: &str = include_str!("../../../../docs/failover.md");
-const SHELLS: &str = include_str!("../../../../docs/logs.md");
+const FAILOVER: &str = include_str!("../../../../docs/guides/failover.md");
+const SHELLS: &str = include_str!("../../../../docs/operations/debugging.md");
 
 const EDITION: &str = "kubectl -n shop get deployment blog-wordpress -o jsonpath={.spec.template.metadata.annotations.edition}";
 const PASSWORDS: &str = "kubectl -n shop get secret blog-passwords -o jsonpath={.data}";

@@ -1,4 +1,4 @@
-//! Two clusters of two nodes, and a witness. The commands of `docs/federate.md` protect a whole Helm release: the blog with two web pods
+//! Two clusters of two nodes, and a witness. The commands of `docs/guides/helm-releases.md` protect a whole Helm release: the blog with two web pods
 //! and its database on the other node, a Redis of three pods, a `CronJob` and a Role, in a namespace that enforces `Restricted`.
 
 use std::{

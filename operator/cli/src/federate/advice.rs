@@ -209,7 +209,7 @@ fn left_behind(object: &Value, draft: &WorkloadSpec) -> String {
         return format!("{title} is replicated only with fences: add --restart.");
     }
     format!(
-        "{title} has pods or claims that Hanse can neither stop nor copy. Put it into a workload of its own: see docs/data.md."
+        "{title} has pods or claims that Hanse can neither stop nor copy. Put it into a workload of its own: see docs/guides/volumes.md."
     )
 }
 
@@ -273,7 +273,7 @@ fn obstacles(
             lines.push(format!("{} needs the chart value `gateway.enabled: true`, and an address for that gateway.", host.name));
         }
         if setting.voters < 3 {
-            lines.push("With fewer than three voters, the loss of the wrong cluster moves nothing: add a witness (docs/witness.md).".to_owned());
+            lines.push("With fewer than three voters, the loss of the wrong cluster moves nothing: add a witness (docs/installation/witness.md).".to_owned());
         }
     }
     for budget in found.tight_budgets.iter().filter(|_| draft.has_fences()) {
@@ -311,7 +311,7 @@ fn needs(draft: &WorkloadSpec, found: &Found) -> Vec<String> {
         lines.push("the operator of CloudNativePG".to_owned());
         let spec = &cluster.object()["spec"];
         if !(spec["backup"].is_null() && spec["plugins"].is_null()) {
-            lines.push(clean(&format!("a backup destination of its own for {cluster}, in `spec.overrides` (docs/overrides.md)")));
+            lines.push(clean(&format!("a backup destination of its own for {cluster}, in `spec.overrides` (docs/guides/placement.md)")));
         }
     }
     for prerequisite in draft.prerequisites() {

@@ -145,7 +145,7 @@ impl Tiers {
             shared: Vec::new(),
         };
         if tiers.stateful.is_empty() {
-            return Err("--data needs a claim or a claim template. For a CloudNativePG database, write `spec.data` as docs/data.md says".to_owned());
+            return Err("--data needs a claim or a claim template. For a CloudNativePG database, write `spec.data` as docs/guides/volumes.md says".to_owned());
         }
         tiers.share_passwords(&mut input.notes);
         if !tiers.stateless.iter().any(has_pods) {

@@ -17,7 +17,7 @@ use crate::{
 const STARTED_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// How long an operator runs at least before it is killed or stopped again. What it has to stop when its lease is over is stopped in the
-/// time that is allowed for one of its restarts, not for several (docs/robustness.md).
+/// time that is allowed for one of its restarts, not for several (docs/development/robustness.md).
 const BETWEEN_KILLS: Duration = Duration::from_secs(10);
 
 impl Simulation<'_> {

@@ -8,7 +8,7 @@ use crate::{
 
 #[test]
 fn the_docs_name_the_sender_and_the_row_of_every_command() {
-    let docs = include_str!("../../../../../../docs/commands.md");
+    let docs = include_str!("../../../../../../docs/development/commands.md");
     let rows = docs.lines().filter_map(|line| line.strip_prefix("| `"));
     let first_cells = rows.filter_map(|row| row.split(" |").next());
     let documented: BTreeSet<String> = first_cells
