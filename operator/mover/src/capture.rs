@@ -4,13 +4,16 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     io::{self, Read},
+    panic::resume_unwind,
     path::Path,
     sync::Arc,
+    thread,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use rustic_core::{ReadSource, ReadSourceEntry};
 
 use crate::{
@@ -30,6 +33,10 @@ const MAX_ENTRIES: usize = 500_000;
 /// Each clone takes a descriptor. A pause reads the further files.
 const MAX_CLONES: usize = 512;
 
+/// The large files that are open at once, and the threads that read them. More threads would only wait for the memory or the disk.
+const MAX_UNREAD: usize = 64;
+const MAX_READERS: usize = 4;
+
 /// The bytes that are spooled between two checks of the pause's limit.
 const SPOOL_STEP: u64 = 32 << 20;
 
@@ -43,6 +50,8 @@ pub(crate) struct Capture<'a> {
     /// The content of each large file, which may have several names.
     large: BTreeMap<Inode, Stored>,
     clones: Vec<Cloned>,
+    /// The large files whose shadows this pause has yet to update, each with its size.
+    unread: BTreeMap<Inode, (File, u64)>,
 }
 
 struct Cloned {
@@ -67,6 +76,7 @@ impl<'a> Capture<'a> {
             spooled: 0,
             large: BTreeMap::new(),
             clones: Vec::new(),
+            unread: BTreeMap::new(),
         })
     }
 
@@ -166,6 +176,7 @@ impl<'a> Capture<'a> {
                 stored,
             });
         }
+        self.read_large_files(pause)?;
         for (entry, ctime) in entries.iter().zip(times) {
             check_unchanged(&self.paths.volumes, entry, ctime)?;
         }
@@ -215,11 +226,39 @@ impl<'a> Capture<'a> {
                 size,
                 ctime_at_rest: shadow::ctime_at_rest(found),
             }),
-            None => _ = shadow.update(file, size, |_| pause.check())?,
+            None => _ = self.unread.insert(inode, (file.try_clone()?, size)),
         }
         let stored = Stored::Shadow(shadow.path.clone(), size);
         self.large.insert(inode, stored.clone());
+        if self.unread.len() == MAX_UNREAD {
+            self.read_large_files(pause)?;
+        }
         Ok(stored)
+    }
+
+    /// Updates the shadows of the unread files. The application is stopped, so its processors are free.
+    fn read_large_files(&mut self, pause: &Pause) -> Result<()> {
+        let unread = std::mem::take(&mut self.unread);
+        let shadows = self.shadows.iter_mut();
+        let queue =
+            Mutex::new(shadows.filter_map(|(inode, shadow)| Some((shadow, unread.get(inode)?))));
+        let next = || queue.lock().next();
+        let read_all = || -> Result<()> {
+            while let Some((shadow, (file, size))) = next() {
+                shadow.update(file, *size, |_| pause.check())?;
+            }
+            Ok(())
+        };
+        let readers = thread::available_parallelism().map_or(1, usize::from);
+        thread::scope(|scope| {
+            let mut threads = Vec::new();
+            for _ in 0..readers.min(MAX_READERS).min(unread.len()) {
+                threads.push(thread::Builder::new().spawn_scoped(scope, read_all)?);
+            }
+            threads
+                .into_iter()
+                .try_for_each(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
+        })
     }
 
     /// Updates the shadows from the clones, after the pause.

@@ -86,6 +86,10 @@ impl Shadows {
         self.by_inode.keys().copied()
     }
 
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&Inode, &mut Shadow)> {
+        self.by_inode.iter_mut()
+    }
+
     /// The shadow of a file, if the file has not changed since the last update.
     pub(crate) fn current(&self, found: &Metadata) -> Option<&Shadow> {
         self.by_inode

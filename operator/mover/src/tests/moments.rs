@@ -175,6 +175,34 @@ fn a_large_file_arrives_whole_after_writes_holes_growth_and_truncation() {
 }
 
 #[test]
+fn more_large_files_than_are_open_at_once_arrive_from_one_moment() {
+    let (primary, source, pod) = paused_primary();
+    let names: Vec<_> = (0..70).map(|number| format!("table-{number}")).collect();
+    let create = |name| fs::File::create(primary.path(name)).unwrap();
+    let tables: Vec<_> = names.iter().map(String::as_str).map(create).collect();
+    let transaction = |step: u64| {
+        for table in &tables {
+            table.write_all_at(&step.to_le_bytes(), 1 << 20).unwrap();
+        }
+    };
+    pod.step(transaction);
+    let replica = Site::new();
+    let copied = thread::scope(|scope| {
+        scope.spawn(|| {
+            while !pod.has_ended.load(SeqCst) {
+                pod.step(transaction);
+            }
+        });
+        let copied = replica.follow(&source).copy_once();
+        pod.has_ended.store(true, SeqCst);
+        copied
+    });
+    copied.unwrap();
+    let step_in = |name: &String| fs::read(replica.path(name)).unwrap().split_off(1 << 20);
+    assert!(names.iter().all(|name| step_in(name) == step_in(&names[0])));
+}
+
+#[test]
 fn followers_that_ask_together_share_their_pauses() {
     let (primary, source, pod) = paused_primary();
     let replicas = [(); 3].map(|()| Site::new());
