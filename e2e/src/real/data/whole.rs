@@ -14,8 +14,9 @@ use serde_json::Value;
 use tokio::process::Command;
 
 use super::{
-    BLOG, Clients, Drill, HOME, Outcomes, PASSWORD_FILE,
+    BLOG, Clients, Drill, HOME, Outcomes, PASSWORD_FILE, as_of,
     blog::{DATABASE_CLAIM, script},
+    copy_in,
     moves::MOVES,
     shop::{self, CUSTOMER},
     source::{GUIDE, SOURCE, install_with_a_witness},
@@ -135,7 +136,8 @@ async fn counter_in(directory: &Path) -> Result<u64> {
 }
 
 impl Drill {
-    /// Waits until the release is protected again, and returns the seconds in which it took no write.
+    /// Returns the seconds in which the release took no write, once the follower has a copy from after that gap. Without such a copy,
+    /// the next `promote --yes` would accept a loss.
     async fn outage_of(
         &mut self,
         event: &'static str,
@@ -145,6 +147,21 @@ impl Drill {
         self.await_copies_of(primary, PODS, &[follower], "Current")
             .await?;
         self.judge(event, &[CUSTOMER], None).await?;
+        let served = Timestamp::now();
+        await_condition("the follower has a new copy", SOON, async || {
+            let status = self.status(BLOG).await?;
+            ensure!(
+                as_of(copy_in(&status, follower)?)? > served && status["ready"] == PODS,
+                "{status}"
+            );
+            Ok(())
+        })
+        .await?;
+        self.shell(
+            HOME,
+            "kubectl -n shop wait fwl blog --for=condition=Protected --timeout=2m",
+        )
+        .await?;
         Ok(self.outcomes[BLOG.name][event].outage_s)
     }
 
