@@ -14,6 +14,7 @@ use futures::{
     stream::FuturesUnordered,
 };
 use hanse_core::{
+    data::ASSIGNED_USER_VARIABLE,
     fence::{Duty, Extension, FIRST_ANSWER_WITHIN, Fence, Pass, Question},
     workload::{FENCE_POD_VARIABLE, fence_name},
 };
@@ -49,8 +50,16 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 /// The process from which those of the kernel descend. Whoever sees it sees the processes of the whole machine.
 const KERNEL: &str = "kthreadd";
 
+/// The user of the operator's image.
+const IMAGE_USER: u32 = 65532;
+
 /// Runs until the pod ends. An error if it cannot protect the pod or, with `once`, if the pod may not run.
 pub async fn run(arguments: FenceArguments) -> anyhow::Result<()> {
+    ensure!(
+        env::var_os(ASSIGNED_USER_VARIABLE).is_none() || geteuid().as_raw() != IMAGE_USER,
+        "the cluster has assigned no user to this pod, so the fence could not stop the application: set `runAsUser` in the pod's \
+         `securityContext`, or run the pod under the SCC `restricted-v2`"
+    );
     let client = http_builder().no_proxy().timeout(ANSWERS_WITHIN);
     let pod = env::var(FENCE_POD_VARIABLE)
         .ok()

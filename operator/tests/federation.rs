@@ -387,6 +387,7 @@ fn template(name: &str, owner: &str, directory: &TempDir) -> Settings {
         groups: Groups::default(),
         capacity: CapacityPolicy::default(),
         elastic_resources: Vec::new(),
+        assigns_users: false,
         replaces_cluster: None,
         notify_url: None,
         prometheus_url: None,

@@ -57,6 +57,7 @@ fn newcomer(data_dir: &std::path::Path) -> Settings {
         groups: Groups::default(),
         capacity: CapacityPolicy::default(),
         elastic_resources: Vec::new(),
+        assigns_users: false,
         replaces_cluster: None,
         notify_url: None,
         prometheus_url: None,

@@ -89,6 +89,10 @@
       key: {{ .key }}
 {{- end }}
 {{- end }}
+{{- if include "hanse.assignsUsers" . }}
+- name: HANSE_ASSIGNS_USERS
+  value: "true"
+{{- end }}
 {{- /* For workloads with `failover.fencing: Sidecar`: what their pods get, and whom that asks. */}}
 - name: HANSE_FENCE_IMAGE
   value: {{ include "hanse.image" . | quote }}

@@ -169,6 +169,7 @@ fn settings(name: &str, entry: Entry, votes: Votes, directory: &Path) -> Result<
         groups: Groups::default(),
         capacity: CapacityPolicy::default(),
         elastic_resources: Vec::new(),
+        assigns_users: false,
         replaces_cluster: None,
         notify_url: None,
         prometheus_url: None,

@@ -210,6 +210,9 @@ pub struct RunArguments {
     /// Comma-separated HOST:PORT addresses at which pods in this cluster reach its operators' --admin-listen
     #[arg(long, env = "HANSE_FENCE_ASK", requires = "fence_image")]
     pub fence_ask: Option<String>,
+    /// The cluster's admission gives each pod a user, as on `OpenShift`. Fences and movers then name no user unless their application does
+    #[arg(long, env = "HANSE_ASSIGNS_USERS")]
+    pub assigns_users: bool,
     /// Name of the `MutatingWebhookConfiguration` by which the pods of a source get their fences. The operator then serves that webhook on
     /// port 7449
     #[arg(long, env = "HANSE_ADMISSION_WEBHOOK", requires = "fence_image")]
@@ -326,6 +329,8 @@ pub struct Settings {
     pub memory: u64,
     /// What pods get a fence of; `None` if this host makes none.
     pub fence: Option<FenceImage>,
+    /// Whether the cluster's admission gives each pod its user.
+    pub assigns_users: bool,
     pub isolation: Isolation,
     pub dns: dns::DnsSettings,
     pub gateway: gateway::GatewaySettings,
@@ -374,6 +379,7 @@ impl RunArguments {
             prometheus_url: self.prometheus_url.clone(),
             memory: self.memory_limit.unwrap_or(0),
             fence: self.fence(),
+            assigns_users: self.assigns_users,
             isolation: Isolation {
                 workload_role: self.workload_role.clone(),
                 cluster_scoped_from: self.cluster_scoped_from.iter().cloned().collect(),

@@ -285,6 +285,7 @@ impl SimulatedMember {
             groups: Groups::default(),
             capacity: CapacityPolicy::default(),
             elastic_resources: Vec::new(),
+            assigns_users: false,
             replaces_cluster: None,
             notify_url: None,
             prometheus_url: None,

@@ -102,6 +102,7 @@ fn local_cluster(settings: &Settings, environment: &Environment, client: kube::C
         uncaptured: watch::Sender::default(),
         withdrawn: watch::Sender::default(),
         public_addresses: settings.dns.public_addresses.clone(),
+        assigns_users: settings.assigns_users,
         prometheus: settings.prometheus_url.clone(),
     }
 }

@@ -3,7 +3,6 @@
 use std::iter::zip;
 
 use anyhow::{Result, ensure};
-use serde_json::{Value, json};
 
 use super::{Clients, Drill, FILES, HOME, MEMBERS, Outcomes, setup};
 use crate::{
@@ -20,7 +19,7 @@ pub async fn with_ipv6_only() -> Result<Outcomes> {
     lose_power(setup::install_with(fleet, &[FILES], setup::example).await?).await
 }
 
-/// Each cluster assigns another user to its pods, and refuses all other users.
+/// Each cluster assigns another user to its pods, and refuses all other users. The application names no user.
 pub async fn with_assigned_users() -> Result<Outcomes> {
     let fleet = setup::boot("users", &[FILES]).await?;
     for (machine, user) in zip(&fleet.machines, USERS) {
@@ -30,14 +29,9 @@ pub async fn with_assigned_users() -> Result<Outcomes> {
         let policies = include_str!("assigned_users.yaml").replace("USER", &user.to_string());
         machine.apply(&policies).await?;
     }
-    let overrides: Vec<_> = zip(MEMBERS, USERS)
-        .map(|(member, user)| user_override(member, user))
-        .collect();
-    let manifest = |store| {
-        let field = format!("  overrides: {}\n  manifests:", json!(overrides));
-        setup::example(store).replace("  manifests:", &field)
-    };
-    let fleet = setup::install_with(fleet, &[FILES], manifest).await?;
+    let without_user =
+        |store| setup::example(store).replace("runAsUser: 1000, fsGroup: 1000, ", "");
+    let fleet = setup::install_with(fleet, &[FILES], without_user).await?;
     for (machine, user) in zip(&fleet.machines, USERS) {
         let get = "kubectl -n hanse-system get pods -o jsonpath={..runAsUser}";
         let users = machine.shell(get).await?;
@@ -47,14 +41,6 @@ pub async fn with_assigned_users() -> Result<Outcomes> {
         );
     }
     lose_power(fleet).await
-}
-
-/// The override of `docs/installation/providers.md`.
-fn user_override(member: &str, user: u64) -> Value {
-    json!({
-        "members": {"matchLabels": {"hanse.dev/member": member}}, "manifests": {"kind": "StatefulSet"},
-        "merge": {"spec": {"template": {"spec": {"securityContext": {"runAsUser": user, "fsGroup": user}}}}},
-    })
 }
 
 async fn lose_power(fleet: RealFleet) -> Result<Outcomes> {

@@ -192,6 +192,7 @@ fn built_object(
         let grace = verified.spec().grace_seconds();
         manifest.add_fence_with_grace(&mut object, fence.image, &fence.key, verified.key(), grace);
     }
+    verified.leave_users(&mut object);
     if stop == Some(Stop::Suspend) {
         let spec = entry(&mut object, "spec");
         if idle {
@@ -254,6 +255,7 @@ fn added_object(verified: &Verified<'_>, manifest: &Manifest) -> BuiltObject {
     let id = ObjectId::of(manifest, &verified.consent().namespace);
     let mut object = Value::from(manifest.object());
     encode_string_data(&mut object);
+    verified.leave_users(&mut object);
     let marks = Marks::of(verified.key(), verified.placement().epoch);
     mark(&mut object, &id.namespace, &marks);
     BuiltObject {

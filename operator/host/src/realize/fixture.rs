@@ -100,6 +100,7 @@ impl Case {
             grants: Arc::new(self.grants.clone()),
             attributes: Arc::new(self.attributes.clone()),
             fence: None,
+            assigns_users: false,
         }
     }
 }

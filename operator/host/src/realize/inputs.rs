@@ -63,6 +63,7 @@ impl Inputs<'_> {
             grants: self.stores.terms.grants.borrow().clone()?,
             attributes: self.stores.terms.attributes.borrow().clone()?,
             fence: self.stores.cluster.fence.as_ref(),
+            assigns_users: self.stores.cluster.assigns_users,
         })
     }
 

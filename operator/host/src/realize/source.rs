@@ -97,6 +97,7 @@ fn observed_of(built: &Built<'_>) -> Observed {
         admission: verified.fence().map(|fence| {
             Admission::new(verified.key(), spec, fence.image, fence.key)
                 .on_nodes(built.separates_pods)
+                .with_assigned_users(verified.has_assigned_users())
         }),
         database: database::setup(built),
         objects: active

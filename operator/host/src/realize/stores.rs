@@ -1,6 +1,6 @@
 //! The inputs, caches and state that the jobs of a host share.
 
-use hanse_core::id::WorkloadKey;
+use hanse_core::{data::leave_users_to_cluster, id::WorkloadKey};
 use hanse_operator_member::{
     authors::Authors,
     cluster::{Cluster, agenda::Agenda, terms::Terms},
@@ -32,4 +32,15 @@ pub(crate) struct Stores<'a> {
     pub(crate) pods: &'a PodLists,
     pub(crate) inventories: &'a Inventories<'a>,
     pub(crate) workloads: &'a Workloads,
+}
+
+impl Stores<'_> {
+    /// Takes the default user off Hanse's containers in `object`, if the cluster's admission assigns the users of this workload.
+    pub(crate) fn leave_users(&self, key: &WorkloadKey, object: &mut serde_json::Value) {
+        if let Some(fence) = &self.cluster.fence
+            && self.inventories.has(key, |known| known.has_assigned_users)
+        {
+            leave_users_to_cluster(object, &fence.image);
+        }
+    }
 }

@@ -59,6 +59,9 @@ pub struct Cluster {
     /// The public address of each load balancer behind NAT, by its private address.
     #[doc(hidden)]
     pub public_addresses: BTreeMap<IpAddr, IpAddr>,
+    /// Whether the cluster's admission gives each pod its user.
+    #[doc(hidden)]
+    pub assigns_users: bool,
     /// The Prometheus for the gates of rollouts.
     #[doc(hidden)]
     pub prometheus: Option<reqwest::Url>,

@@ -79,6 +79,7 @@ impl WitnessArguments {
             prometheus_url: None,
             memory: 0,
             fence: None,
+            assigns_users: false,
             isolation: Isolation::default(),
             dns: DnsSettings::default(),
             gateway: GatewaySettings::default(),

@@ -177,7 +177,7 @@ fn primary_service(cluster: &str) -> String {
 pub(super) struct Setup {
     pub(super) workload: WorkloadKey,
     role: Role,
-    image: String,
+    pub(super) image: String,
     ask: String,
     /// The key that answers the fence.
     member: PublicKey,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    Orders, Site,
+    Orders, Site, assigned_users,
     cloudnative_pg::{self, SKIP_ARCHIVING, Setup},
     driver::object_at,
     plain::database_patch,
@@ -52,6 +52,9 @@ pub struct DatabaseSetup {
     orders: Orders,
     /// Whether a follower still has the barrier of its former role.
     stays_closed: bool,
+    /// Whether the cluster's admission gives the fence its user.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_assigned_user: bool,
 }
 
 impl DatabaseSetup {
@@ -67,6 +70,7 @@ impl DatabaseSetup {
                 ..Orders::default()
             },
             stays_closed: is_closed && !site.role.serves(),
+            has_assigned_user: assigned_users::leaves_database_user(rendered),
         }
     }
 
@@ -105,6 +109,9 @@ impl DatabaseSetup {
     fn add_to(&self, cluster: &mut Value) {
         cloudnative_pg::set_up(cluster, &self.setup);
         cloudnative_pg::obey(cluster, &self.orders);
+        if self.has_assigned_user {
+            assigned_users::leave_users_to_cluster(cluster, &self.setup.image);
+        }
         if self.stays_closed {
             routing::close(&mut cluster["spec"]);
         }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{Hold, selection::claims_of_set};
 use crate::{
-    data::{DATA_LABEL, Guard, share_level_in},
+    data::{DATA_LABEL, Guard, leave_users_in_pod, share_level_in},
     id::{PublicKey, WorkloadKey},
     model::fields::{items, text},
     workload::{FenceImage, GroupKind, WorkloadSpec, add_fences, is_fence},
@@ -31,6 +31,9 @@ pub struct Admission {
     /// Whether a pod with a guard gets the `SELinux` level of its mover.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     shares_level: bool,
+    /// Whether the cluster's admission gives each pod its user.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_assigned_users: bool,
 }
 
 impl Admission {
@@ -50,6 +53,7 @@ impl Admission {
             grace: spec.grace_seconds(),
             guards: Guard::all(spec, key, &fence.image),
             shares_level: false,
+            has_assigned_users: false,
         }
     }
 
@@ -57,6 +61,13 @@ impl Admission {
     #[must_use]
     pub fn on_nodes(mut self, separates_pods: bool) -> Self {
         self.shares_level = separates_pods;
+        self
+    }
+
+    /// The same in a cluster whose admission may give each pod its user.
+    #[must_use]
+    pub fn with_assigned_users(mut self, has_assigned_users: bool) -> Self {
+        self.has_assigned_users = has_assigned_users;
         self
     }
 
@@ -77,6 +88,10 @@ impl Admission {
         }
         if self.shares_level {
             share_level_in(pod, &self.workload);
+        }
+        // Admission plugins run before webhooks, so the application has its user by now.
+        if self.has_assigned_users {
+            leave_users_in_pod(&mut pod["spec"], &self.image);
         }
         let own_grace = pod["spec"]["terminationGracePeriodSeconds"].as_u64();
         let grace = own_grace

@@ -319,6 +319,7 @@ pub fn running_fences(pod: &Value, workload: &WorkloadKey) -> Vec<Option<String>
         {
             let user = fence["securityContext"]["runAsUser"]
                 .as_u64()
+                .or_else(|| pod["spec"]["securityContext"]["runAsUser"].as_u64())
                 .unwrap_or(ROOT);
             names.push(variable(FENCE_POD_VARIABLE).map(|_| fence_name(uid, user)));
         }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use hanse_core::{
     command::{Attributes, Command, VerifyError},
-    data::{Role, Site},
+    data::{Role, Site, leave_users_to_cluster},
     grant::{self, Consent, Grant, Stay, consent},
     id::{Epoch, FederationId, MemberName, OwnerName, PublicKey, WorkloadKey},
     jurisdiction::allows,
@@ -49,6 +49,8 @@ pub(crate) struct Dereferenced<'a> {
     pub(crate) attributes: Arc<Attributes>,
     /// The image of this host's fence sidecars; `None` if none is configured.
     pub(crate) fence: Option<&'a FenceImage>,
+    /// Whether this cluster's admission gives each pod its user.
+    pub(crate) assigns_users: bool,
 }
 
 /// A placement that this host does not refuse. The second step; only [`verify`] makes it.
@@ -67,6 +69,8 @@ pub(crate) struct Verified<'a> {
     guest: bool,
     is_strict: bool,
     fence: Option<Fence<'a>>,
+    /// The operator's image, if its containers leave their user to the cluster's admission.
+    image_without_user: Option<&'a str>,
     /// The leader's word about the revision, with `spec.rollout`.
     assignment: Option<Assignment>,
     /// The number of the author's newest revision.
@@ -131,6 +135,18 @@ impl<'a> Verified<'a> {
     /// The fence sidecar of the workload's pods, if they have a fence.
     pub(crate) fn fence(&self) -> Option<&Fence<'a>> {
         self.fence.as_ref()
+    }
+
+    /// Whether Hanse's containers leave their user to the cluster's admission.
+    pub(crate) fn has_assigned_users(&self) -> bool {
+        self.image_without_user.is_some()
+    }
+
+    /// Takes the default user off Hanse's containers in `object`, if the cluster's admission assigns their user.
+    pub(crate) fn leave_users(&self, object: &mut serde_json::Value) {
+        if let Some(image) = self.image_without_user {
+            leave_users_to_cluster(object, image);
+        }
     }
 
     /// The workload in this member, without the password of its followers. `None` without a role or without fences.
@@ -246,6 +262,7 @@ impl<'a> Verified<'a> {
         inventory.challenge_stores = self.challenge_stores();
         inventory.bundle.clone_from(&self.written.bundle);
         inventory.federation = Some(self.federation);
+        inventory.has_assigned_users = self.has_assigned_users();
         // From the level of certificates on, the command of another key counts only as the current version.
         if self.is_strict {
             inventory.signed.clear();
@@ -333,6 +350,7 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
     let externals = externals.map(Manifest::id).collect();
     let mut spec = at_due_revision(signed, assignment, asked.inventory.as_ref())?;
     let consent = consent_of_host(&asked, &spec)?;
+    let image_without_user = image_without_user(&asked);
     let Dereferenced {
         key,
         placement,
@@ -342,6 +360,7 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         grants,
         attributes,
         fence,
+        assigns_users: _,
         slice,
         is_trial,
         knows_author: _,
@@ -397,6 +416,7 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
     Ok(Verified {
         federation: slice.federation.id,
         fence,
+        image_without_user,
         guest: *owner != key.owner,
         is_strict: slice.federation.level >= Level::TRUST,
         key,
@@ -412,6 +432,19 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
         has_choice,
         externals,
     })
+}
+
+/// A workload that an earlier release has applied keeps its users.
+fn image_without_user<'a>(asked: &Dereferenced<'a>) -> Option<&'a str> {
+    let applied = asked
+        .inventory
+        .as_ref()
+        .filter(|known| known.federation.is_some() || !known.objects.is_empty());
+    let has_assigned_users = applied.map_or(asked.assigns_users, |known| known.has_assigned_users);
+    asked
+        .fence
+        .filter(|_| has_assigned_users)
+        .map(|fence| fence.image.as_str())
 }
 
 /// This host's terms, if the host and the specification admit each other.

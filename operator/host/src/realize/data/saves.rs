@@ -65,7 +65,8 @@ impl Copies<'_> {
             return Ok(Some(format!("its primary instance has no claim; {remedy}")));
         };
         // The claim of an earlier save may have been enlarged, and the pods of a Job cannot change.
-        let (store, job) = (database.store(), database.job(save.epoch, &save.image));
+        let (store, mut job) = (database.store(), database.job(save.epoch, &save.image));
+        self.stores.leave_users(key, &mut job);
         if self
             .fetch(&ObjectId::of_object(namespace, &store))
             .await?

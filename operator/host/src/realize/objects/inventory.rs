@@ -91,6 +91,10 @@ pub(crate) struct Inventory {
     /// The object that stores the ACME challenges of each host name, by that name without a wildcard label.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) challenge_stores: BTreeMap<String, ObjectId>,
+    /// Whether Hanse's containers leave their user to the cluster's admission. Another user could not open the existing files, so the
+    /// first round decides.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_assigned_users: bool,
     /// Whether it is stored in format 1, so that its objects may still have the marks of that format.
     #[serde(skip)]
     pub(crate) needs_migration: bool,

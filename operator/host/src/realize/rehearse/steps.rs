@@ -362,11 +362,13 @@ impl Run<'_> {
             &self.scene.namespace
         };
         let (id, how) = (ObjectId::of_object(namespace, object), applying());
+        let mut object = object.clone();
+        self.rehearsals.stores.leave_users(self.key, &mut object);
         let written = self
             .rehearsals
             .stores
             .objects
-            .write(&id, "v1", object, Write::Apply(&how), Actor::Operator)
+            .write(&id, "v1", &object, Write::Apply(&how), Actor::Operator)
             .await;
         written
             .map(drop)

@@ -334,3 +334,27 @@ fn a_host_that_cannot_make_fences_refuses_what_asks_for_them() {
     };
     assert!(verify(asked).unwrap().fence().is_some());
 }
+
+#[test]
+fn only_a_new_workload_leaves_its_users_to_the_cluster() {
+    let image = FenceImage {
+        image: "hanse:1".into(),
+        ask: "hanse:7444".into(),
+    };
+    let inventory_after = |case: &Case, assigns_users| {
+        let asked = Dereferenced {
+            assigns_users,
+            fence: Some(&image),
+            ..case.dereferenced()
+        };
+        verify(asked).unwrap().take_inventory()
+    };
+    for assigned_at_first in [true, false] {
+        let mut case = case();
+        case.inventory = Some(inventory_after(&case, assigned_at_first));
+        assert_eq!(
+            inventory_after(&case, true).has_assigned_users,
+            assigned_at_first
+        );
+    }
+}
