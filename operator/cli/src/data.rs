@@ -33,6 +33,9 @@ use crate::{
 /// The workloads that a warning names.
 const NAMED_PRIMARIES: usize = 10;
 
+/// The longest wait for the copy that allows a handover.
+const HANDOVER_WITHIN: Duration = Duration::from_mins(1);
+
 /// The arguments of each decision.
 #[derive(Debug, Args)]
 struct Common {
@@ -122,7 +125,7 @@ pub(crate) async fn promote(
     promote: &Promote,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let workload = Workload::read(client, namespace, &promote.common.workload).await?;
+    let mut workload = Workload::read(client, namespace, &promote.common.workload).await?;
     let Some(member) = &promote.member else {
         return lost_host::declare_off(
             &workload,
@@ -132,6 +135,16 @@ pub(crate) async fn promote(
         )
         .await;
     };
+    if plan::may_soon_hand_over(&workload.status, member) {
+        let within = HANDOVER_WITHIN.min(promote.common.timeout);
+        streams.explain(&format!(
+            "waiting up to {} s for the next copy in {member}, so that no write is lost\n",
+            within.as_secs()
+        ))?;
+        workload
+            .follow_while(within, |status| plan::may_soon_hand_over(status, member))
+            .await?;
+    }
     let plan = plan::promote(&workload.status, member);
     carry_out(&workload, plan, &promote.common, streams).await
 }

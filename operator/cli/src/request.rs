@@ -77,6 +77,25 @@ impl Workload {
         }
     }
 
+    /// Updates `status` while `goes_on` holds for it, for at most `within`.
+    pub(crate) async fn follow_while(
+        &mut self,
+        within: Duration,
+        goes_on: impl Fn(&FederatedWorkloadStatus) -> bool,
+    ) -> Result<(), Failure> {
+        let (api, asked) = (
+            self.api(),
+            Asked::of("watch", WORKLOADS).within(&self.namespace),
+        );
+        let update = |object: Option<FederatedWorkload>| {
+            self.status = object.and_then(|object| object.status).unwrap_or_default();
+            (!goes_on(&self.status)).then_some(())
+        };
+        timeout(within, federation::watch(&api, &self.name, asked, update))
+            .await
+            .unwrap_or(Ok(()))
+    }
+
     /// Writes `request` into `annotation`.
     pub(crate) async fn send(&self, annotation: &str, request: &Value) -> Result<(), Failure> {
         self.patch(json!({"metadata": {"annotations": {annotation: request.to_string()}}}))

@@ -149,6 +149,16 @@ pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<
     replacement(data, Some(copy))
 }
 
+/// Whether `promote` would lose writes although the primary is ready and the copy is current. One failed attempt to copy, as after a
+/// restart of the primary's pods, is enough for that.
+pub(super) fn may_soon_hand_over(status: &FederatedWorkloadStatus, member: &str) -> bool {
+    let is_current = living_copy(status, member).is_ok_and(|copy| copy.state == CopyState::Current);
+    let is_ready = data(status).is_ok_and(|data| is_primary_ready(status, data));
+    let loses_writes = promote(status, member)
+        .is_ok_and(|plan| matches!(plan.decision, DataDecision::Promote { .. }));
+    is_current && is_ready && loses_writes
+}
+
 /// Chooses the newest copy that can take over.
 pub(super) fn accept_loss(status: &FederatedWorkloadStatus) -> Result<Plan, String> {
     let data = data(status)?;

@@ -70,6 +70,20 @@ fn promote_hands_over_only_while_the_data_is_being_copied() {
 }
 
 #[test]
+fn promote_waits_for_a_handover_only_from_a_ready_primary_to_a_current_copy() {
+    for (primary, copy, is_protected, waits) in [
+        (PlacementState::Ready, "Current", False, true),
+        (PlacementState::Ready, "Current", True, false),
+        (PlacementState::Ready, "Behind", False, false),
+        (PlacementState::Lost, "Current", False, false),
+    ] {
+        let mut workload = workload(primary, copy);
+        testing::condition(&mut workload, "Protected", is_protected, "CopyFailing", "");
+        assert_eq!(plan::may_soon_hand_over(&status(workload), "b"), waits);
+    }
+}
+
+#[test]
 fn a_handover_has_failed_once_the_old_primary_has_a_new_epoch() {
     let mut workload = workload(PlacementState::Ready, "Current");
     testing::condition(&mut workload, "Protected", True, "Any", "");
