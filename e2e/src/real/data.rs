@@ -5,6 +5,7 @@
 
 pub mod accidents;
 pub mod blog;
+mod disruptions;
 pub mod gray;
 pub mod guest;
 pub mod guides;

@@ -16,13 +16,13 @@ import (
 	"time"
 )
 
-// The variable WRITE_EVERY sets another pause, such as 200ms.
-var writeEvery = func() time.Duration {
+// The variable WRITE_EVERY sets another time between two writes, such as 200ms.
+func writeEvery(usual time.Duration) time.Duration {
 	if pause, err := time.ParseDuration(os.Getenv("WRITE_EVERY")); err == nil {
 		return pause
 	}
-	return 50 * time.Millisecond
-}()
+	return usual
+}
 
 const writeTimeout = 2 * time.Second
 

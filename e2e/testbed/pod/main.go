@@ -100,10 +100,10 @@ func chosenStore(arguments []string) store {
 // Returns the wait between two writes. A post takes a good part of its interval, so a ticker keeps the rate.
 func chosenPause(kind string) func() {
 	if kind == "blog" {
-		ticks := time.Tick(postEvery)
+		ticks := time.Tick(writeEvery(postEvery))
 		return func() { <-ticks }
 	}
-	return func() { time.Sleep(writeEvery) }
+	return func() { time.Sleep(writeEvery(50 * time.Millisecond)) }
 }
 
 func pause() {

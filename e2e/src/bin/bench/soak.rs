@@ -38,8 +38,8 @@ pub(super) struct Arguments {
         value_parser = clap::value_parser!(u64).range(1..=10_000)
     )]
     minutes: u64,
-    /// Take examples/shop through power losses, partitions, slow members, drains, bad edits and upgrades. Needs root, containerd,
-    /// postgresql-15 and unbound.
+    /// Take examples/shop and examples/blog through power losses, partitions, slow members, drains, bad edits, upgrades and the events of
+    /// `harm`. Needs root, and the packages of `.ci/run pods`.
     #[arg(long, conflicts_with = "jitter")]
     faults: bool,
     /// The seed that chooses the faults.

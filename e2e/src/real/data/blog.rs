@@ -33,7 +33,7 @@ const ATTEMPTS: usize = 20;
 pub(super) const DATABASE_CLAIM: &str = "data-blog-mariadb-0";
 
 /// The mover's store has to fit into a test volume.
-const VALUES: &str = "--set 'persistence.size=400Mi,mariadb.persistence.size=600Mi'";
+pub(super) const VALUES: &str = "--set 'persistence.size=400Mi,mariadb.persistence.size=600Mi'";
 
 const FEDERATE: &str = r#"kubectl label namespace shop hanse.dev/source=allowed
     kubectl hanse federate blog -n shop --helm-release blog --host blog.apps.example.com | kubectl apply -f -

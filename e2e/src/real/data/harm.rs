@@ -16,7 +16,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use self::events::Event;
-use super::{Clients, Drill, FILES, HOME, ORDERS, Store, setup, writes::now_ms};
+use super::{
+    Clients, Drill, FILES, HOME, ORDERS, Store, disruptions::Disruption, setup, writes::now_ms,
+};
 use crate::{
     condition::{SOON, await_condition},
     real::switch::Family,
@@ -47,18 +49,36 @@ const AFTERMATH_MS: u64 = 8_000;
 
 const EVENTS: [(&str, Event); 14] = [
     ("node_drain", Event::NodeDrain),
-    ("api_server_away_40s", Event::ApiServerAway(40)),
-    ("voter_evicted", Event::VoterEvicted),
-    ("operators_killed", Event::OperatorsKilled),
-    ("cut_4s", Event::Cut(4)),
-    ("cut_7s", Event::Cut(7)),
-    ("cut_10s", Event::Cut(10)),
-    ("typo_elsewhere_30s", Event::TypoElsewhere(30)),
-    ("egress_denied_20s", Event::EgressDenied(20)),
-    ("pinned_operators_away_30s", Event::Maintenance(30)),
+    (
+        "api_server_away_40s",
+        Event::Common(Disruption::ApiServerAway(40)),
+    ),
+    ("voter_evicted", Event::Common(Disruption::VoterEvicted)),
+    (
+        "operators_killed",
+        Event::Common(Disruption::OperatorsKilled),
+    ),
+    ("cut_4s", Event::Common(Disruption::Cut(4))),
+    ("cut_7s", Event::Common(Disruption::Cut(7))),
+    ("cut_10s", Event::Common(Disruption::Cut(10))),
+    (
+        "typo_elsewhere_30s",
+        Event::Common(Disruption::TypoElsewhere(30)),
+    ),
+    (
+        "egress_denied_20s",
+        Event::Common(Disruption::EgressDenied(20)),
+    ),
+    (
+        "pinned_operators_away_30s",
+        Event::Common(Disruption::Maintenance(30)),
+    ),
     ("upgrade", Event::Upgrade),
-    ("cut_20s", Event::Cut(20)),
-    ("operators_away_80s", Event::OperatorsAway(80)),
+    ("cut_20s", Event::Common(Disruption::Cut(20))),
+    (
+        "operators_away_80s",
+        Event::Common(Disruption::OperatorsAway(80)),
+    ),
     ("partition_75s", Event::Partition(75)),
 ];
 
@@ -95,7 +115,9 @@ pub async fn run() -> Result<Harms> {
         bench.settle(HOME).await?;
     }
     bench.drop_patience().await?;
-    bench.endure("no_patience_cut_7s", Event::Cut(7)).await?;
+    bench
+        .endure("no_patience_cut_7s", Event::Common(Disruption::Cut(7)))
+        .await?;
     bench.settle("riga").await?;
     bench
         .endure("no_patience_power_loss", Event::PowerLoss("riga"))

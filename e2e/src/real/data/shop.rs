@@ -129,13 +129,25 @@ async fn await_storefront(fleet: &RealFleet) -> Result<()> {
     Ok(())
 }
 
-/// Does the job of the clouds' controllers for each of these members that has the web tier's Service.
+/// Does the job of the clouds' controllers for each Service of type `LoadBalancer` of the shop in these members.
 pub(super) async fn assign_load_balancers(fleet: &RealFleet, members: &[&str]) {
-    for machine in &fleet.machines {
-        if members.contains(&machine.name()) {
-            _ = machine
-                .assign_load_balancer(namespace_in(machine), "storefront")
-                .await;
+    let pending = r#"-o jsonpath='{range .items[?(@.spec.type=="LoadBalancer")]}{.metadata.name}{.status.loadBalancer.ingress[0].ip} {end}'"#;
+    for machine in fleet
+        .machines
+        .iter()
+        .filter(|machine| members.contains(&machine.name()))
+    {
+        let namespace = namespace_in(machine);
+        let listed = machine
+            .shell(&format!("kubectl -n {namespace} get services {pending}"))
+            .await;
+        // A name with a dot ends in its address.
+        for service in listed
+            .unwrap_or_default()
+            .split_whitespace()
+            .filter(|name| !name.contains('.'))
+        {
+            _ = machine.assign_load_balancer(namespace, service).await;
         }
     }
 }
@@ -165,10 +177,20 @@ pub(super) async fn start_clients(fleet: &RealFleet) -> Result<Vec<Process>> {
 }
 
 pub(super) async fn start_client(fleet: &RealFleet, store: Store) -> Result<Process> {
-    let (command, testbed) = (
+    start_client_every(fleet, store, "").await
+}
+
+/// The same with this time between two writes, such as `200ms`; empty for the client's default.
+pub(super) async fn start_client_every(
+    fleet: &RealFleet,
+    store: Store,
+    pause: &str,
+) -> Result<Process> {
+    let (mut command, testbed) = (
         client(fleet, "write", store).await?,
         Testbed::ready().await?,
     );
+    command.env("WRITE_EVERY", pause);
     Ok(Process::spawn(
         "the client",
         command,
@@ -192,7 +214,8 @@ async fn client(fleet: &RealFleet, job: &str, store: Store) -> Result<Command> {
     let url = if STORES.iter().any(|of_shop| of_shop.name == store.name) {
         format!("http://{HOST_NAME}/{}/", store.name)
     } else {
-        format!("http://{}.apps.example.com/", store.name)
+        let port = store.address.rsplit(':').next().unwrap_or_default();
+        format!("http://{}.apps.example.com:{port}/", store.name).replace(":80/", "/")
     };
     let mut command = fleet.switch.namespace.command(program);
     let mut kind = "shop";

@@ -1,8 +1,9 @@
-//! The [`shop`] under a seeded series of faults, with `commit: Quorum` and `rejoin: Automatic`. No step is a person's repair.
+//! The [`shop`], with `commit: Quorum` and `rejoin: Automatic`, and the blog under a seeded series of faults. No step is a person's repair.
 //!
-//! The run fails if the database loses an acknowledged row, if the volume loses a write from before the reported bound, if two servers take
+//! The run fails if the database loses an acknowledged row, if a volume loses a write from before the reported bound, if two servers take
 //! writes in turn, if the shop does not heal, or if it stops during the loss of one member although `status` had said SAFE.
 
+mod blog;
 mod faults;
 
 use std::{
@@ -19,14 +20,17 @@ use tokio::time::Instant;
 
 use self::faults::Fault;
 pub use super::writes::Availability;
-use super::{Drill, FILES, HOME, MEMBERS, shop};
+use super::{Drill, HOME, MEMBERS, ORDERS, shop, writes::now_ms};
 use crate::condition::await_condition;
 
 /// A database that rejoins is cloned anew, and two members may do so one after the other.
 const HEALS_WITHIN: Duration = Duration::from_mins(6);
 
-/// Each rejoin of the database uses up a volume, and a fault takes at least a minute.
-const VOLUMES_PER_MINUTE: usize = 1;
+/// Each rejoin of the database uses up a volume, each new follower of the blog takes four, and a fault lasts about a minute.
+const VOLUMES_PER_MINUTE: usize = 3;
+
+/// The shop's database and volume have two followers each, and the blog has one follower.
+const COPIES: usize = 5;
 
 /// Prints the anonymous resident memory in KiB and the subcommand of each of Hanse's processes on a node.
 const MEMORY: &str = "for process in $(pgrep --exact hanse-operator); do \
@@ -38,6 +42,8 @@ const MEMORY: &str = "for process in $(pgrep --exact hanse-operator); do \
 pub struct Report {
     /// The faults in their order, each with the answer of `status` before it.
     pub faults: Vec<String>,
+    /// The longest gap of each store's writes in seconds, by each fault or pair of faults.
+    pub gaps_s: BTreeMap<String, BTreeMap<&'static str, f64>>,
     /// The summary of a client that asks for the front page five times a second.
     pub front_page: Value,
     /// The experience of each store's client.
@@ -58,14 +64,21 @@ pub async fn run(seed: u64, minutes: u64) -> Result<Report> {
         let count = usize::try_from(minutes)? * VOLUMES_PER_MINUTE;
         machine.add_named_volumes("spare", count).await?;
     }
-    let clients = shop::start_clients(&drill.fleet).await?;
+    Box::pin(drill.add_the_blog()).await?;
+    let mut clients = shop::start_clients(&drill.fleet).await?;
+    clients.push(
+        shop::start_client_every(&drill.fleet, blog::BESIDE_THE_SHOP, blog::WRITE_EVERY).await?,
+    );
     drill.heal().await?;
     let memory_at_start = drill.memory().await?;
     let mut load = drill.fleet.start_load_at(shop::HOST_NAME, "200ms").await?;
     let (began, mut random) = (Instant::now(), StdRng::seed_from_u64(seed));
     let (mut faults, mut known_bounds) = (Vec::new(), BTreeSet::new());
+    let mut gaps_s = BTreeMap::new();
     while began.elapsed() < Duration::from_mins(minutes) {
-        for fault in Fault::draw(&mut random) {
+        let (drawn, since_ms) = (Fault::draw(&mut random), now_ms()?);
+        let episode = format!("{:04} s: {drawn:?}", began.elapsed().as_secs());
+        for fault in drawn {
             let safety = drill.safety().await;
             let line = format!("{} s, {safety}: {fault:?}", began.elapsed().as_secs());
             writeln!(io::stderr(), "{line}")?;
@@ -75,11 +88,18 @@ pub async fn run(seed: u64, minutes: u64) -> Result<Report> {
         }
         let healed = Box::pin(drill.heal_and_judge(&mut known_bounds)).await;
         healed.with_context(|| format!("seed {seed}, after {faults:#?}"))?;
+        let stores = drill.writes.iter();
+        let gaps = stores
+            .map(|writes| (writes.store.name, writes.longest_gap_s(since_ms)))
+            .collect();
+        writeln!(io::stderr(), "{episode}: {gaps:?}")?;
+        gaps_s.insert(episode, gaps);
     }
     load.stdin.take();
     let stores = drill.writes.iter();
     let report = Report {
         faults,
+        gaps_s,
         front_page: serde_json::from_slice(&load.wait_with_output().await?.stdout)?,
         stores: stores
             .map(|writes| (writes.store.name, writes.availability()))
@@ -128,8 +148,8 @@ impl Drill {
             ensure!(report["safety"] == "Safe", "{}", report["findings"]);
             let get = "kubectl get fwl -n shop -o jsonpath='{.items[*].status.data.copies[*].state} {.items[*].status.rollout.phase}'";
             let states = self.shell(HOME, get).await?;
-            let count = |state| states.matches(state).count();
-            ensure!(count("Current") == 4 && count("Settled") == 3, "{states}");
+            let is_calm = states.split_whitespace().all(|state| ["Current", "Settled"].contains(&state));
+            ensure!(is_calm && states.matches("Current").count() >= COPIES, "{states}");
             let get = "kubectl get clusters.postgresql.cnpg.io orders -n shop -o jsonpath={..standbyNamesPre}";
             let set = self.shell(HOME, get).await?;
             let followers = MEMBERS.iter().filter(|member| set.contains(*member));
@@ -140,20 +160,32 @@ impl Drill {
         self.await_clients(&[shop::CUSTOMER]).await
     }
 
-    /// The volume may lack the writes after a bound that Hanse has reported since the last call.
-    async fn heal_and_judge(&mut self, known_bounds: &mut BTreeSet<u64>) -> Result<()> {
+    /// A volume may lack the writes after a bound that Hanse has reported since the last call.
+    async fn heal_and_judge(
+        &mut self,
+        known_bounds: &mut BTreeSet<(&'static str, u64)>,
+    ) -> Result<()> {
         self.heal().await?;
         let outages = self.shell(HOME, "kubectl hanse outages -o json").await?;
         let outages: Vec<Value> = serde_json::from_str(&outages)?;
-        let losses = outages
+        let losses: Vec<_> = outages
             .iter()
-            .filter_map(|outage| outage["data"].as_array());
-        let bounds = losses
+            .filter_map(|outage| outage["data"].as_array())
             .flatten()
-            .filter(|loss| loss["workload"] == format!("amber/shop/{}", FILES.name))
-            .filter_map(|loss| loss["afterMs"].as_u64());
-        let bound = bounds.filter(|bound| known_bounds.insert(*bound)).min();
-        self.judge_by("soak", &[bound, None]).await
+            .collect();
+        let mut bounds = Vec::new();
+        for name in self.writes.iter().map(|writes| writes.store.name) {
+            let own = losses.iter().filter(|loss| {
+                name != ORDERS.name && loss["workload"] == format!("amber/shop/{name}")
+            });
+            let reported = own.filter_map(|loss| loss["afterMs"].as_u64());
+            bounds.push(
+                reported
+                    .filter(|bound| known_bounds.insert((name, *bound)))
+                    .min(),
+            );
+        }
+        self.judge_by("soak", &bounds).await
     }
 
     async fn memory(&self) -> Result<Memory> {

@@ -147,6 +147,23 @@ impl Writes {
             .then(|| seconds(pauses.filter(|pause| *pause > 1_000).sum()))
     }
 
+    /// The longest time without an acknowledged write that ended after `since_ms`, in seconds.
+    pub(super) fn longest_gap_s(&self, since_ms: u64) -> f64 {
+        let mut times: Vec<_> = self
+            .by_id
+            .values()
+            .map(|write| write.acknowledged_ms)
+            .collect();
+        times.sort_unstable();
+        let recent = times.windows(2).filter(|pair| pair[1] > since_ms);
+        seconds(
+            recent
+                .map(|pair| pair[1] - pair[0])
+                .max()
+                .unwrap_or_default(),
+        )
+    }
+
     /// Whether the last write went to another server than the last write before `since_ms`.
     pub(super) fn has_server_change(&self, since_ms: u64) -> bool {
         let server_at = |time_ms| {

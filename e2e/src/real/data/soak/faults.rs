@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use rand::{RngExt as _, rngs::StdRng};
 
-use super::super::{Drill, HOME, MEMBERS, gray, shop, writes};
+use super::super::{Drill, HOME, MEMBERS, disruptions::Disruption, gray, shop, writes};
 use crate::{condition::await_condition, package::VERSION, real::OPERATOR_REPOSITORY};
 
 /// The share of the faults that a second fault follows before they have healed.
@@ -27,6 +27,19 @@ const BAD_EDITS: [(&str, &str); 3] = [
     ("env/0/value", "0,19"),
 ];
 
+/// The events of `bench harm`.
+const DISRUPTIONS: [Disruption; 9] = [
+    Disruption::ApiServerAway(40),
+    Disruption::VoterEvicted,
+    Disruption::OperatorsKilled,
+    Disruption::Cut(7),
+    Disruption::Cut(20),
+    Disruption::TypoElsewhere(30),
+    Disruption::EgressDenied(20),
+    Disruption::Maintenance(30),
+    Disruption::OperatorsAway(80),
+];
+
 /// A fault, with the member that it hits.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fault {
@@ -36,6 +49,9 @@ pub(super) enum Fault {
     Drain(&'static str),
     BadEdit(&'static str, &'static str),
     Upgrade(&'static str),
+    /// The applications with volumes and their movers are evicted, as by a node drain.
+    Eviction(&'static str),
+    Everyday(&'static str, Disruption),
 }
 
 impl Fault {
@@ -48,13 +64,16 @@ impl Fault {
     fn draw_one(random: &mut StdRng) -> Self {
         let member = MEMBERS[random.random_range(0..MEMBERS.len())];
         let (path, value) = BAD_EDITS[random.random_range(0..BAD_EDITS.len())];
-        match random.random_range(0..8) {
+        let disruption = DISRUPTIONS[random.random_range(0..DISRUPTIONS.len())];
+        match random.random_range(0..14) {
             0 | 1 => Self::PowerLoss(member),
             2 | 3 => Self::Partition(member),
             4 => Self::Slow(member),
             5 => Self::Drain(member),
             6 => Self::BadEdit(path, value),
-            _ => Self::Upgrade(member),
+            7 => Self::Upgrade(member),
+            8 => Self::Eviction(member),
+            _ => Self::Everyday(member, disruption),
         }
     }
 }
@@ -94,6 +113,19 @@ impl Drill {
                 self.retry(HOME, &edit).await
             }
             Fault::Upgrade(member) => self.upgrade_chart(member).await,
+            Fault::Eviction(member) => {
+                let drain = format!(
+                    "kubectl drain {member} --pod-selector=hanse.dev/data-node --delete-emptydir-data --timeout=1m; kubectl uncordon {member}"
+                );
+                self.retry(member, &drain).await
+            }
+            Fault::Everyday(member, disruption) => {
+                // The previous fault may have ended the operators that this fault is to hit.
+                for member in MEMBERS {
+                    self.await_operators(member).await?;
+                }
+                Box::pin(self.disrupt(member, disruption)).await
+            }
         }
     }
 
@@ -105,7 +137,7 @@ impl Drill {
         Ok(done.await?)
     }
 
-    /// Waits until both clients write without `lost`. Only a shop that was SAFE has to get there.
+    /// Waits until all clients write without `lost`. Only a shop that was SAFE has to get there.
     async fn outlive(&mut self, lost: &str, was_safe: bool) -> Result<()> {
         let since_ms = writes::now_ms()? + LEASE_OVER_MS;
         let others: Vec<_> = MEMBERS

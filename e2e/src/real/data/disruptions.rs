@@ -1,0 +1,98 @@
+//! Everyday events that hit Hanse in one member and leave the applications alone. Each event ends with its repair.
+
+use anyhow::Result;
+use futures::future::try_join_all;
+
+use super::{Drill, HOME, MEMBERS};
+
+pub(super) const VOTER: &str = "statefulset/hanse";
+const OPERATORS: &str = "statefulset/hanse deployment/hanse-standby";
+
+/// An event, with its length in seconds.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Disruption {
+    /// No pod reaches the API server.
+    ApiServerAway(u64),
+    VoterEvicted,
+    OperatorsKilled,
+    /// The operators reach no other member. Clients and gateways do.
+    Cut(u64),
+    /// The two other clusters get a tag of Hanse that does not exist.
+    TypoElsewhere(u64),
+    /// No pod reaches the operators, as under a `NetworkPolicy` that denies egress.
+    EgressDenied(u64),
+    /// Both operators are away while the workloads are pinned.
+    Maintenance(u64),
+    OperatorsAway(u64),
+}
+
+impl Drill {
+    pub(super) async fn disrupt(&self, member: &str, disruption: Disruption) -> Result<()> {
+        match disruption {
+            Disruption::ApiServerAway(seconds) => {
+                self.drop_packets(member, "--dports 443,6443", seconds)
+                    .await
+            }
+            Disruption::Cut(seconds) => self.drop_packets(member, "--ports 7443", seconds).await,
+            Disruption::EgressDenied(seconds) => {
+                self.drop_packets(member, "--dports 7444", seconds).await
+            }
+            Disruption::VoterEvicted => {
+                self.shell(member, "kubectl -n hanse-system delete pod hanse-0")
+                    .await?;
+                self.await_operators(member).await
+            }
+            Disruption::OperatorsKilled => {
+                let kill = ["pkill", "-KILL", "-f", "hanse-operator run"];
+                self.fleet.machine(member)?.on_node(&kill).await.map(drop)
+            }
+            Disruption::TypoElsewhere(seconds) => {
+                let others = MEMBERS.into_iter().filter(|other| *other != member);
+                try_join_all(others.map(|other| self.make_a_typo(other, seconds)))
+                    .await
+                    .map(drop)
+            }
+            Disruption::Maintenance(seconds) => {
+                self.for_each_single("pin").await?;
+                self.scale_down(member, OPERATORS, seconds).await?;
+                self.for_each_single("unpin").await
+            }
+            Disruption::OperatorsAway(seconds) => self.scale_down(member, OPERATORS, seconds).await,
+        }
+    }
+
+    async fn drop_packets(&self, member: &str, ports: &str, seconds: u64) -> Result<()> {
+        let rule = format!("PREROUTING -t raw -p tcp -m multiport {ports} -j DROP");
+        let script = format!("iptables -I {rule}; sleep {seconds}; iptables -D {rule}");
+        self.shell(member, &script).await.map(drop)
+    }
+
+    async fn for_each_single(&self, verb: &str) -> Result<()> {
+        let singles = r#"kubectl -n shop get fwl -o jsonpath='{.items[?(@.spec.placement.mode=="Single")].metadata.name}'"#;
+        let script = format!("{singles} | xargs -n1 -P4 kubectl hanse {verb} -n shop");
+        self.shell(HOME, &script).await.map(drop)
+    }
+
+    pub(super) async fn scale_down(&self, member: &str, objects: &str, seconds: u64) -> Result<()> {
+        let scale = format!("kubectl -n hanse-system scale {objects} --replicas");
+        self.shell(member, &format!("{scale}=0; sleep {seconds}; {scale}=1"))
+            .await?;
+        self.await_operators(member).await
+    }
+
+    pub(super) async fn await_operators(&self, member: &str) -> Result<()> {
+        let ready = format!(
+            "kubectl -n hanse-system get {OPERATORS} -o jsonpath='{{range .items[*]}}{{.status.readyReplicas}}{{.status.updatedReplicas}}{{.status.replicas}}{{end}}'"
+        );
+        self.await_output(member, &ready, "111111").await
+    }
+
+    async fn make_a_typo(&self, member: &str, seconds: u64) -> Result<()> {
+        let script = format!(
+            "helm upgrade hanse '{}' -n hanse-system --reset-then-reuse-values --set image.tag=typo; sleep {seconds}; helm rollback hanse -n hanse-system",
+            self.fleet.packages.chart().display()
+        );
+        self.shell(member, &script).await?;
+        self.await_operators(member).await
+    }
+}
