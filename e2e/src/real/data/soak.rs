@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use self::faults::Fault;
 pub use super::writes::Availability;
-use super::{Drill, HOME, MEMBERS, ORDERS, shop, writes::now_ms};
+use super::{Drill, FILES, HOME, MEMBERS, ORDERS, Store, shop, writes::now_ms};
 use crate::condition::await_condition;
 
 /// A database that rejoins is cloned anew, and two members may do so one after the other.
@@ -28,6 +28,13 @@ const HEALS_WITHIN: Duration = Duration::from_mins(6);
 
 /// Each rejoin of the database uses up a volume, each new follower of the blog takes four, and a fault lasts about a minute.
 const VOLUMES_PER_MINUTE: usize = 3;
+
+/// The time between two writes to each store. Faster clients and the copies of their files would leave no processor time for a failover.
+const CLIENTS: [(Store, &str); 3] = [
+    (FILES, "250ms"),
+    (ORDERS, "100ms"),
+    (blog::BESIDE_THE_SHOP, "500ms"),
+];
 
 /// The shop's database and volume have two followers each, and the blog has one follower.
 const COPIES: usize = 5;
@@ -65,10 +72,10 @@ pub async fn run(seed: u64, minutes: u64) -> Result<Report> {
         machine.add_named_volumes("spare", count).await?;
     }
     Box::pin(drill.add_the_blog()).await?;
-    let mut clients = shop::start_clients(&drill.fleet).await?;
-    clients.push(
-        shop::start_client_every(&drill.fleet, blog::BESIDE_THE_SHOP, blog::WRITE_EVERY).await?,
-    );
+    let mut clients = Vec::new();
+    for (store, pause) in CLIENTS {
+        clients.push(shop::start_client_every(&drill.fleet, store, pause).await?);
+    }
     drill.heal().await?;
     let memory_at_start = drill.memory().await?;
     let mut load = drill.fleet.start_load_at(shop::HOST_NAME, "200ms").await?;
@@ -136,7 +143,11 @@ impl Drill {
     /// A cluster that has just booted may give no answer.
     async fn safety(&self) -> String {
         let report = self.status_report().await.unwrap_or_default();
-        report["safety"].as_str().unwrap_or("no answer").to_owned()
+        let safety = report["safety"].as_str().unwrap_or("no answer");
+        if safety == "Failing" {
+            _ = writeln!(io::stderr(), "{}", report["findings"]);
+        }
+        safety.to_owned()
     }
 
     /// Ends the maintenance, reverts bad edits as Git would, and waits until the shop is whole and its clients write.

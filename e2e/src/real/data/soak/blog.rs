@@ -20,9 +20,6 @@ pub(super) const BESIDE_THE_SHOP: Store = Store {
     ..BLOG
 };
 
-/// Ten writes a second would take one of two cores.
-pub(super) const WRITE_EVERY: &str = "400ms";
-
 const FEDERATE: &str = r#"kubectl label namespace shop hanse.dev/source=allowed
     kubectl hanse federate blog -n shop --helm-release blog --host blog.apps.example.com --owners fjord,daugava --restart | kubectl apply -f -
     kubectl -n shop patch fwl blog --type=merge -p '{"spec": {"data": {"interval": "10s", "maxLoss": "2m"}}}'"#;
