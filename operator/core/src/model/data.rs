@@ -36,19 +36,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use cronexpr::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::{
-    assigned_users::leave_users_in_pod,
-    cloudnative_pg::SKIP_ARCHIVING,
-    decision::Choice,
-    guard::Guard,
-    in_place::{make_portable, pooled_database, secrets_of},
-    mover::claim_names,
-    plain::clone_of,
-    pod_patch::POD_PATCH,
-    quorum::Duty,
-    selinux::share_level_in,
-    sets::CLAIM_SIZES_ANNOTATION,
-};
 pub use self::{
     assigned_users::{ASSIGNED_USER_VARIABLE, leave_users_to_cluster},
     clients::LocalName,
@@ -66,6 +53,19 @@ pub use self::{
     sets::keep_claim_size,
     snapshot::{SNAPSHOT_LABEL, Snapshot},
     zones::DeviceZones,
+};
+pub(crate) use self::{
+    assigned_users::{assigns_users, leave_users_in_pod},
+    cloudnative_pg::SKIP_ARCHIVING,
+    decision::Choice,
+    guard::Guard,
+    in_place::{make_portable, pooled_database, secrets_of},
+    mover::claim_names,
+    plain::clone_of,
+    pod_patch::POD_PATCH,
+    quorum::Duty,
+    selinux::share_level_in,
+    sets::CLAIM_SIZES_ANNOTATION,
 };
 pub use crate::workload::TEMPLATE_CLAIM_ANNOTATION;
 use crate::{

@@ -8,13 +8,18 @@ use serde_json::{Value, json};
 use super::pod_patch::POD_PATCH;
 use crate::{
     model::fields::items,
-    workload::{is_fence, pod_pointers},
+    workload::{Versions, is_fence, pod_pointers},
 };
 
 /// The variable of a fence that names no user. The fence does not start if the cluster has assigned no user either.
 pub const ASSIGNED_USER_VARIABLE: &str = "HANSE_FENCE_ASSIGNED_USER";
 
 const LISTS: [&str; 2] = ["initContainers", "containers"];
+
+/// Whether a cluster that serves these API versions assigns users. The chart tests for the same API version.
+pub(crate) fn assigns_users(served: &Versions) -> bool {
+    served.contains_key("security.openshift.io/v1")
+}
 
 /// Takes the user off each container of `image`, the operator's image, that has a user only because the application names no user.
 pub fn leave_users_to_cluster(object: &mut Value, image: &str) {

@@ -4,6 +4,8 @@
 //! [Pod Security Standards](https://kubernetes.io/docs/concepts/security/pod-security-standards/) that are broken most often, not all of
 //! them. Each holds in every version of Kubernetes that Hanse supports.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Manifest, Override, WorkloadSpec};
@@ -107,6 +109,15 @@ impl WorkloadSpec {
     /// The rules that its pods break. None are known where overrides may change the pods.
     #[must_use]
     pub fn broken_pod_security(&self) -> Vec<Broken> {
+        self.broken_rules(false)
+    }
+
+    /// The same in a cluster that assigns users. A mover needs no root there, and a fence only beside containers of several users.
+    pub(crate) fn broken_with_assigned_users(&self) -> Vec<Broken> {
+        self.broken_rules(true)
+    }
+
+    fn broken_rules(&self, has_assigned_users: bool) -> Vec<Broken> {
         let changes = |change: &Override| change.merge.is_some() || !change.patch.is_empty();
         if self.overrides.iter().any(changes) {
             return Vec::new();
@@ -118,12 +129,16 @@ impl WorkloadSpec {
             .collect();
         let is_broken = |breaks: Breaks| pods.iter().any(|pod| breaks_any(pod, breaks));
         let broken = RULES.iter().filter(|(_, breaks)| is_broken(*breaks));
-        let has_root_fence =
-            self.has_fences() && self.manifests.iter().any(Manifest::needs_root_fence);
+        let needs_root_fence = |manifest: &Manifest| {
+            manifest.needs_root_fence()
+                && (!has_assigned_users || manifest.pod_specs().any(has_several_users))
+        };
+        let has_root_fence = self.has_fences() && self.manifests.iter().any(needs_root_fence);
+        let has_root_mover = !has_assigned_users && self.needs_root_mover();
         broken
             .map(|(rule, _)| *rule)
             .chain(has_root_fence.then_some(ROOT_FENCE))
-            .chain(self.needs_root_mover().then_some(ROOT_MOVER))
+            .chain(has_root_mover.then_some(ROOT_MOVER))
             .collect()
     }
 }
@@ -133,6 +148,12 @@ fn breaks_any(pod: &Json, breaks: Breaks) -> bool {
     let is_special = pod["os"]["name"] == "windows" || pod["hostUsers"] == false;
     let mut containers = items(&pod["initContainers"]).chain(items(&pod["containers"]));
     !is_special && containers.any(|container| breaks(pod, container))
+}
+
+fn has_several_users(pod: &Json) -> bool {
+    let containers = items(&pod["initContainers"]).chain(items(&pod["containers"]));
+    let users = containers.map(|container| either(pod, container, "runAsUser").as_u64());
+    users.collect::<BTreeSet<_>>().len() > 1
 }
 
 fn items(list: &Json) -> impl Iterator<Item = &Json> {

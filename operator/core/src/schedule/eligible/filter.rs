@@ -10,6 +10,7 @@ use super::{
 use crate::{
     attestation::LABEL_PREFIX,
     command::Scheduling,
+    data::assigns_users,
     grant::{Consent, Refusal, consent},
     id::{MemberName, WorkloadKey},
     jurisdiction::objection,
@@ -207,7 +208,11 @@ fn within_rules(input: &FilterInput<'_>) -> Option<Exclusion> {
 }
 
 fn pods_admitted(input: &FilterInput<'_>) -> Option<Exclusion> {
-    let broken = &input.needs.broken_pod_security;
+    let broken = if input.member.versions.as_deref().is_some_and(assigns_users) {
+        &input.needs.broken_with_assigned_users
+    } else {
+        &input.needs.broken_pod_security
+    };
     if input.placed.is_some_and(|share| !share.is_refused) || broken.is_empty() {
         return None;
     }

@@ -38,6 +38,8 @@ pub(crate) struct Needs {
     pub(crate) images: BTreeSet<ImageNumber>,
     /// The rules for pods that its own break, in the namespace of a guest.
     pub(crate) broken_pod_security: Vec<Broken>,
+    /// The same in a member whose admission gives each pod its user.
+    pub(crate) broken_with_assigned_users: Vec<Broken>,
     /// The level that a host's operator must know.
     pub(crate) level: Level,
 }
@@ -68,6 +70,7 @@ impl Needs {
                 BTreeSet::new()
             },
             broken_pod_security: workload.spec.broken_pod_security(),
+            broken_with_assigned_users: workload.spec.broken_with_assigned_users(),
             level: workload.spec.level().max(Level::of_name(&key.name)),
         }
     }

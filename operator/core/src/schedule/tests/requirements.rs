@@ -221,6 +221,46 @@ fn a_guest_is_not_placed_where_its_pods_would_not_be_let_in_and_stays_where_they
 }
 
 #[test]
+fn a_fenced_guest_without_a_user_is_restricted_only_where_users_are_assigned() {
+    let hosts = |users: [Option<u64>; 2]| {
+        let mut federation = Federation::of(&["acme-1", "beta-1", "gamma-1"]);
+        for name in ["acme-1", "beta-1", "gamma-1"] {
+            federation.change(name, |row| {
+                row.level = Level::NEWEST;
+                grants(row)[0].pod_security = PodSecurity::Restricted;
+            });
+        }
+        federation.change("beta-1", |row| {
+            let served = [("security.openshift.io/v1".to_owned(), BTreeSet::new())];
+            row.versions = Some(Arc::new(served.into()));
+        });
+        let containers = users.map(|user| {
+            json!({"securityContext": {"runAsUser": user, "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}}})
+        });
+        let pod = json!({"securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}}, "containers": containers});
+        let web = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {"template": {"spec": pod}}});
+        let mut spec =
+            WorkloadSpec::unchecked(vec![web], PlacementRules::new(Mode::Single)).unwrap();
+        spec.failover.fencing = crate::workload::FencedBy::Sidecar;
+        let key = WEB.parse().unwrap();
+        let home = "acme-1".parse().unwrap();
+        federation.in_ledger(|state| state.suppose_put(home, &key, &spec).unwrap());
+        federation.step();
+        let members = explain(&federation.state, federation.soft(), &key)
+            .unwrap()
+            .members;
+        let admitting = members
+            .into_iter()
+            .filter(|(_, verdict)| verdict.excluded.is_none());
+        admitting
+            .map(|(name, _)| name.to_string())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(hosts([None, None]), ["acme-1", "beta-1"]);
+    assert_eq!(hosts([Some(7), None]), ["acme-1"]);
+}
+
+#[test]
 fn an_explanation_has_the_answer_of_every_member() {
     let mut federation = Federation::of(&["acme-1", "acme-2", "beta-1", "gamma-1"]);
     federation.change("beta-1", |row| grants(row).clear());
