@@ -161,6 +161,9 @@ impl Level {
     /// A quota counts `CronJob`s and databases, and refuses the pods that it cannot count.
     pub(crate) const STRICT_QUOTAS: Self = Self(5);
 
+    /// A host whose cluster assigns users runs its fences and movers without root.
+    pub(crate) const ASSIGNED_USERS: Self = Self(5);
+
     /// The newest that this build knows.
     pub const NEWEST: Self = Self(5);
 

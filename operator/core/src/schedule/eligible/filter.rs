@@ -14,6 +14,7 @@ use crate::{
     grant::{Consent, Refusal, consent},
     id::{MemberName, WorkloadKey},
     jurisdiction::objection,
+    level::Level,
     rights,
     selector::{Effect, Taint},
     state::{Lease, Member},
@@ -208,7 +209,9 @@ fn within_rules(input: &FilterInput<'_>) -> Option<Exclusion> {
 }
 
 fn pods_admitted(input: &FilterInput<'_>) -> Option<Exclusion> {
-    let broken = if input.member.versions.as_deref().is_some_and(assigns_users) {
+    let has_assigned_users = input.member.level >= Level::ASSIGNED_USERS
+        && input.member.versions.as_deref().is_some_and(assigns_users);
+    let broken = if has_assigned_users {
         &input.needs.broken_with_assigned_users
     } else {
         &input.needs.broken_pod_security

@@ -222,7 +222,7 @@ fn a_guest_is_not_placed_where_its_pods_would_not_be_let_in_and_stays_where_they
 
 #[test]
 fn a_fenced_guest_without_a_user_is_restricted_only_where_users_are_assigned() {
-    let hosts = |users: [Option<u64>; 2]| {
+    let hosts = |users: [Option<u64>; 2], level: Level| {
         let mut federation = Federation::of(&["acme-1", "beta-1", "gamma-1"]);
         for name in ["acme-1", "beta-1", "gamma-1"] {
             federation.change(name, |row| {
@@ -233,6 +233,7 @@ fn a_fenced_guest_without_a_user_is_restricted_only_where_users_are_assigned() {
         federation.change("beta-1", |row| {
             let served = [("security.openshift.io/v1".to_owned(), BTreeSet::new())];
             row.versions = Some(Arc::new(served.into()));
+            row.level = level;
         });
         let containers = users.map(|user| {
             json!({"securityContext": {"runAsUser": user, "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}}})
@@ -256,8 +257,14 @@ fn a_fenced_guest_without_a_user_is_restricted_only_where_users_are_assigned() {
             .map(|(name, _)| name.to_string())
             .collect::<Vec<_>>()
     };
-    assert_eq!(hosts([None, None]), ["acme-1", "beta-1"]);
-    assert_eq!(hosts([Some(7), None]), ["acme-1"]);
+    assert_eq!(hosts([None, None], Level::NEWEST), ["acme-1", "beta-1"]);
+    assert_eq!(hosts([Some(7), None], Level::NEWEST), ["acme-1"]);
+    // An operator of an earlier release runs the fence as root.
+    assert_eq!(hosts([None, None], Level::SAFE_DATA), ["acme-1"]);
+    assert_eq!(
+        hosts([Some(7), Some(7)], Level::SAFE_DATA),
+        ["acme-1", "beta-1", "gamma-1"]
+    );
 }
 
 #[test]
