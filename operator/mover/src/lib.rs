@@ -105,15 +105,13 @@ use crate::{
 pub fn run(mut arguments: Arguments) -> Result<()> {
     let mut _follows = None;
     if arguments.role == Role::Idle {
-        let (paths, role) = (
-            arguments.paths.clone(),
-            orders::role(&arguments.paths).unwrap_or(Role::Idle),
-        );
-        arguments.role = role;
-        if role == Role::Follower {
+        let paths = arguments.paths.clone();
+        let assignment = role::Assignment::read(&paths);
+        arguments.role = assignment.role.unwrap_or(Role::Idle);
+        if arguments.role == Role::Follower {
             _follows = Some(role::lock_as_follower(&paths.store)?);
         }
-        thread::Builder::new().spawn(move || role::await_change(&paths, role))?;
+        thread::Builder::new().spawn(move || role::await_change(&paths, assignment))?;
     }
     let address = arguments.status_listen;
     let listener = TcpListener::bind(listen::available(address))

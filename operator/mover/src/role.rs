@@ -21,12 +21,35 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// The file in the store that a follower keeps locked.
 const FOLLOWS: &str = "follows";
 
-/// Starts this program anew once the Secret names another role. The next start finishes an interrupted restore.
-pub(crate) fn await_change(paths: &Paths, role: Role) -> ! {
-    while orders::role(paths).is_none_or(|ordered| ordered == role) {
+/// The orders that hold for the whole life of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Assignment {
+    pub(crate) role: Option<Role>,
+    /// The epoch of a `resync`. A copy that began under this order must not be restored after the order's end.
+    discard: Option<u64>,
+}
+
+impl Assignment {
+    pub(crate) fn read(paths: &Paths) -> Self {
+        Self {
+            role: orders::role(paths),
+            discard: orders::unused_discard(paths, None),
+        }
+    }
+
+    /// Whether the Secret has other orders now. A Secret without a role cannot be read, and changes nothing.
+    pub(crate) fn is_outdated(self, paths: &Paths) -> bool {
+        let ordered = Self::read(paths);
+        ordered.role.is_some() && ordered != self
+    }
+}
+
+/// Starts this program anew once the Secret has another assignment. The next start finishes an interrupted restore.
+pub(crate) fn await_change(paths: &Paths, assignment: Assignment) -> ! {
+    while !assignment.is_outdated(paths) {
         thread::sleep(LOOK_EVERY);
     }
-    tracing::info!("the role has changed");
+    tracing::info!("the role or the order to resync has changed");
     let error = Command::new("/proc/self/exe")
         .args(env::args_os().skip(1))
         .exec();

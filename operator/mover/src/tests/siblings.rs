@@ -266,3 +266,16 @@ fn no_application_starts_beside_a_mover_that_still_follows() {
     drop(follows);
     source::check_served(&former.paths).unwrap();
 }
+
+#[test]
+fn a_mover_restarts_for_a_new_role_and_at_the_start_and_the_end_of_a_resync() {
+    let site = Site::new();
+    site.order("role", "follower");
+    for (key, value) in [("discard", "7"), ("discard", ""), ("role", "primary")] {
+        let assignment = role::Assignment::read(&site.paths);
+        site.order("keep", "{}");
+        assert!(!assignment.is_outdated(&site.paths));
+        site.order(key, value);
+        assert!(assignment.is_outdated(&site.paths), "{key}: {value}");
+    }
+}

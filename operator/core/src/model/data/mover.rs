@@ -43,6 +43,12 @@ pub fn is_mover(object: &Value) -> bool {
         && !object["spec"]["selector"]["matchLabels"][DATA_LABEL].is_null()
 }
 
+/// Whether the mover in this template of pods takes its role from its Secret.
+pub(super) fn reads_its_role(template: &Value) -> bool {
+    let mut arguments = items(template, "/spec/containers/0/args");
+    arguments.any(|argument| argument == "--role=idle")
+}
+
 pub(super) fn role(site: &Site<'_>) -> &'static str {
     if site.role.serves() {
         "primary"

@@ -152,7 +152,8 @@ fn patch(manifest: &Manifest, object: &mut Value, site: &Site<'_>) {
 }
 
 /// Puts the orders and the settings into the mover's Secret, so that their change restarts no pod. A running pod may get the Secret a
-/// minute late, so a `resync` restarts the mover, and a `rewind` is part of its pod.
+/// minute late, so a `rewind` is part of the pod. A `resync` restarts the mover: a mover that keeps its pod does that itself, because the
+/// order ends with the next promotion, which must not wait for a new pod.
 pub(super) fn obey(object: &mut Value, site: &Site<'_>, orders: &Orders) {
     let discard = orders.discard.map(|epoch| epoch.0.to_string());
     if object["kind"] == "Secret" && object["metadata"]["name"] == object_name(site.key) {
@@ -170,7 +171,7 @@ pub(super) fn obey(object: &mut Value, site: &Site<'_>, orders: &Orders) {
         }
     } else if mover::is_mover(object) {
         let pod = &mut object["spec"]["template"];
-        if let Some(epoch) = discard {
+        if let Some(epoch) = discard.filter(|_| !mover::reads_its_role(pod)) {
             object_at(pod, &["metadata", "annotations"])["hanse.dev/resync"] = json!(epoch);
         }
         if let Some(rewind) = &orders.rewind {

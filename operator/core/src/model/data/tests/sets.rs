@@ -1,7 +1,7 @@
 //! A mover for each set of volumes.
 
 use super::*;
-use crate::{level::Level, workload::Manifest};
+use crate::{id::Epoch, level::Level, workload::Manifest};
 
 fn claim(name: &str, mode: &str) -> Value {
     let spec = json!({"accessModes": [mode], "resources": {"requests": {"storage": "1Gi"}}});
@@ -102,6 +102,22 @@ fn a_mover_is_the_same_pod_in_each_role_and_runs_like_its_application() {
         followers[0]["spec"]["template"]["spec"]["containers"][0]["securityContext"]["runAsUser"],
         1000
     );
+}
+
+#[test]
+fn the_promotion_of_a_resynced_copy_replaces_no_mover_that_reads_its_role() {
+    let resync = Orders {
+        discard: Some(Epoch(7)),
+        ..Orders::default()
+    };
+    let spec = release(1, &web("ReadWriteMany"));
+    let mut resynced = render_under(&spec, FOLLOWER, &resync);
+    resynced.retain(is_mover);
+    let primaries = movers(&spec, Role::Primary);
+    assert_eq!(resynced[..2], primaries[..2]);
+    // The mover of a shared claim has its role in its arguments.
+    let annotations = &resynced[2]["spec"]["template"]["metadata"]["annotations"];
+    assert_eq!(annotations["hanse.dev/resync"], "7");
 }
 
 #[test]
