@@ -36,11 +36,18 @@ fn no_promise_is_broken_in_fourteen_more_seeds() {
     assert!(passed, "{said}");
 }
 
-/// More: `cargo run --release -p hanse-sim -- --seeds 0..10000`.
+/// Each range of seeds is a nightly job of less than 20 minutes. More: `cargo run --release -p hanse-sim -- --seeds 0..10000`.
 #[test]
 #[ignore = "`.ci/run simulations` runs it"]
-fn no_promise_is_broken_in_hundreds_of_seeds() {
-    let (passed, said) = simulate(&["--seeds", "16..400"]);
+fn no_promise_is_broken_in_seeds_16_to_199() {
+    let (passed, said) = simulate(&["--seeds", "16..200"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run simulations` runs it"]
+fn no_promise_is_broken_in_seeds_200_to_399() {
+    let (passed, said) = simulate(&["--seeds", "200..400"]);
     assert!(passed, "{said}");
 }
 
@@ -185,8 +192,22 @@ fn data_has_one_primary_in_each_epoch_and_loses_only_reported_writes() {
 
 #[test]
 #[ignore = "`.ci/run simulations` runs it"]
-fn data_is_kept_in_five_hundred_seeds() {
-    let (passed, said) = simulate(&["--data", "--seeds", "2..500"]);
+fn data_is_kept_in_seeds_2_to_169() {
+    let (passed, said) = simulate(&["--data", "--seeds", "2..170"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run simulations` runs it"]
+fn data_is_kept_in_seeds_170_to_339() {
+    let (passed, said) = simulate(&["--data", "--seeds", "170..340"]);
+    assert!(passed, "{said}");
+}
+
+#[test]
+#[ignore = "`.ci/run simulations` runs it"]
+fn data_is_kept_in_seeds_340_to_499() {
+    let (passed, said) = simulate(&["--data", "--seeds", "340..500"]);
     assert!(passed, "{said}");
 }
 
