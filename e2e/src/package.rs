@@ -89,7 +89,8 @@ impl Packages {
     pub async fn write(&self, binaries: &Binaries) -> Result<()> {
         fs::create_dir_all(&self.directory)
             .with_context(|| format!("failed to create {}", self.directory.display()))?;
-        self.write_image(binaries.operator()).await?;
+        self.write_image(binaries.operator(), VERSION, &self.image())
+            .await?;
         self.write_chart()?;
         let mut plugin = Archive::default();
         plugin.add_program("kubectl-hanse", self.stripped(binaries.cli()).await?);
@@ -210,17 +211,17 @@ impl Packages {
         Ok(files)
     }
 
-    async fn write_image(&self, operator: &Path) -> Result<()> {
+    pub(crate) async fn write_image(&self, operator: &Path, tag: &str, path: &Path) -> Result<()> {
         let mut files = self.files_of(operator, OPERATOR).await?;
         files.add_directory("var/lib/hanse", image::USER);
         let image = Image {
-            name: &format!("{}:{VERSION}", self.repository),
+            name: &format!("{}:{tag}", self.repository),
             entrypoint: OPERATOR,
             command: "run",
             environment: &["PATH=/usr/local/bin", "HANSE_DATA_DIR=/var/lib/hanse"],
             files,
         };
-        image.write(&self.image())
+        image.write(path)
     }
 
     fn write_chart(&self) -> Result<()> {

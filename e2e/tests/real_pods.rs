@@ -4,6 +4,7 @@
 
 mod gateways;
 mod logs;
+mod releases;
 mod ticks;
 mod training;
 

@@ -17,6 +17,7 @@ pub mod lossless;
 pub mod managed;
 pub mod moves;
 pub mod rejoin;
+pub mod releases;
 pub mod rollouts;
 mod setup;
 pub mod shop;

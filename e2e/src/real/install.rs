@@ -7,7 +7,7 @@ use crate::condition::{SOON, await_condition};
 
 const GUIDE: &str = include_str!("../../../docs/installation/helm.md");
 
-const OWNERS: [&str; 3] = ["amber", "fjord", "daugava"];
+pub(super) const OWNERS: [&str; 3] = ["amber", "fjord", "daugava"];
 
 /// The first machine founds the federation, the others join, and all consent to guests.
 pub async fn as_the_manual_says(fleet: &RealFleet) -> Result<()> {
@@ -26,6 +26,12 @@ pub(super) async fn with_gateways_and(fleet: &RealFleet, helm_flags: &str) -> Re
         &format!("--set gateway.enabled=true,gateway.replicas=1 {helm_flags}"),
     )
     .await?;
+    open_gateways(fleet).await?;
+    await_gateways(fleet, "").await
+}
+
+/// Gives each gateway its address, and lets guests use it.
+pub(super) async fn open_gateways(fleet: &RealFleet) -> Result<()> {
     let grant = r#"kubectl patch hostingpolicy guests --type=json -p '[{"op": "add", "path": "/spec/grants/0/gateway", "value": true}]'"#;
     for machine in &fleet.machines {
         machine
@@ -33,7 +39,7 @@ pub(super) async fn with_gateways_and(fleet: &RealFleet, helm_flags: &str) -> Re
             .await?;
         machine.shell(grant).await?;
     }
-    await_gateways(fleet, "").await
+    Ok(())
 }
 
 /// Waits until `kubectl hanse check` with these flags passes in each member, and shows the address of its gateway.
@@ -138,7 +144,7 @@ fn commands(marker: &str, variables: &str) -> Result<String> {
     Ok(lines.collect::<Vec<_>>().join("\n"))
 }
 
-async fn provide_load_balancer(machine: &Machine) -> Result<()> {
+pub(super) async fn provide_load_balancer(machine: &Machine) -> Result<()> {
     let assign = async || {
         machine
             .assign_load_balancer("hanse-system", "hanse-peer")

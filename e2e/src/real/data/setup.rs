@@ -112,6 +112,18 @@ pub(super) async fn install_with(
     manifest: impl Fn(Store) -> String,
 ) -> Result<RealFleet> {
     install::with_gateways_and(&fleet, RIGHTS).await?;
+    grant_the_stores(&fleet).await?;
+    if stores.iter().any(|store| store.name == ORDERS.name) {
+        await_database_operators(&fleet).await?;
+    }
+    for store in stores {
+        fleet.machine(HOME)?.apply(&manifest(*store)).await?;
+    }
+    Ok(fleet)
+}
+
+/// Adds the kinds of both stores to the grant of each member.
+pub(super) async fn grant_the_stores(fleet: &RealFleet) -> Result<()> {
     let kinds = [
         json!({"kind": "PersistentVolumeClaim"}),
         json!({"group": "apps", "kind": "StatefulSet"}),
@@ -128,13 +140,7 @@ pub(super) async fn install_with(
             ))
             .await?;
     }
-    if stores.iter().any(|store| store.name == ORDERS.name) {
-        await_database_operators(&fleet).await?;
-    }
-    for store in stores {
-        fleet.machine(HOME)?.apply(&manifest(*store)).await?;
-    }
-    Ok(fleet)
+    Ok(())
 }
 
 /// The operator of `CloudNativePG` serves its webhook only once the kubelet has mounted its new certificate, which can take two minutes. A
@@ -158,17 +164,23 @@ async fn install_operator(machine: &Machine, directory: &Path) -> Result<()> {
         .map(drop)
 }
 
-/// The example with the images of these machines. The clients have no password.
+/// The example of `store` for these machines.
 pub(super) fn example(store: Store) -> String {
-    if store.name == ORDERS.name {
-        let image = "registry.example/postgresql:15\n        postgresql: {pg_hba: [host app app all trust]}";
+    with_local_images(if store.name == ORDERS.name {
         include_str!("../../../../examples/data-postgresql.yaml")
-            .replace("ghcr.io/cloudnative-pg/postgresql:15", image)
     } else {
         include_str!("../../../../examples/data-volumes.yaml")
-            .replace("docker.io/rclone/rclone:1.71", POD_IMAGE)
-            .replace("[serve, webdav, /data, --addr=:8080]", "[files, /data]")
-    }
+    })
+}
+
+/// An example with the images of these machines. The clients have no password.
+pub(super) fn with_local_images(example: &str) -> String {
+    let image =
+        "registry.example/postgresql:15\n        postgresql: {pg_hba: [host app app all trust]}";
+    example
+        .replace("ghcr.io/cloudnative-pg/postgresql:15", image)
+        .replace("docker.io/rclone/rclone:1.71", POD_IMAGE)
+        .replace("[serve, webdav, /data, --addr=:8080]", "[files, /data]")
 }
 
 /// A pod beside the workloads that Hanse does not manage, so that it writes on in a cluster that is cut off or has just booted.
