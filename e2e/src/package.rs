@@ -89,7 +89,7 @@ impl Packages {
     pub async fn write(&self, binaries: &Binaries) -> Result<()> {
         fs::create_dir_all(&self.directory)
             .with_context(|| format!("failed to create {}", self.directory.display()))?;
-        self.write_image(binaries.operator(), VERSION, &self.image())
+        self.write_image(binaries.operator(), VERSION, &[], &self.image())
             .await?;
         self.write_chart()?;
         let mut plugin = Archive::default();
@@ -211,14 +211,30 @@ impl Packages {
         Ok(files)
     }
 
-    pub(crate) async fn write_image(&self, operator: &Path, tag: &str, path: &Path) -> Result<()> {
+    /// Writes the image of an operator of version 0.1.0 that [`crate::Release::of_commit`] has built, and returns its path.
+    pub(crate) async fn write_released_image(&self, operator: &Path) -> Result<PathBuf> {
+        let path = self.directory.with_file_name("released.tar");
+        // Without optimisation, the parser of expressions overflows the default stack of a thread.
+        self.write_image(operator, "0.1.0", &["RUST_MIN_STACK=16777216"], &path)
+            .await?;
+        Ok(path)
+    }
+
+    async fn write_image(
+        &self,
+        operator: &Path,
+        tag: &str,
+        variables: &[&str],
+        path: &Path,
+    ) -> Result<()> {
         let mut files = self.files_of(operator, OPERATOR).await?;
         files.add_directory("var/lib/hanse", image::USER);
+        let usual = ["PATH=/usr/local/bin", "HANSE_DATA_DIR=/var/lib/hanse"];
         let image = Image {
             name: &format!("{}:{tag}", self.repository),
             entrypoint: OPERATOR,
             command: "run",
-            environment: &["PATH=/usr/local/bin", "HANSE_DATA_DIR=/var/lib/hanse"],
+            environment: &[&usual, variables].concat(),
             files,
         };
         image.write(path)

@@ -22,10 +22,7 @@ use crate::{
 
 const GUIDE: &str = include_str!("../../../../docs/installation/upgrade.md");
 
-/// The version of all released commits before 0.2.0.
-const RELEASED_VERSION: &str = "0.1.0";
-
-/// Its operators cannot talk to newer operators.
+/// The operators of this release cannot talk to newer operators.
 const FIRST_RELEASE: &str = "e9f10fb";
 
 /// The members of the followers come before the member of the primaries.
@@ -85,11 +82,8 @@ fn example_of(store: Store) -> &'static str {
 
 /// Installs the release in each cluster, with values that each release has, and applies its example of a `HostingPolicy`.
 async fn federate(fleet: &RealFleet, release: &Release, values: &str) -> Result<()> {
-    let image = fleet.packages.directory.with_file_name("released.tar");
-    fleet
-        .packages
-        .write_image(release.binaries.operator(), RELEASED_VERSION, &image)
-        .await?;
+    let operator = release.binaries.operator();
+    let image = fleet.packages.write_released_image(operator).await?;
     let (chart, cli) = (release.chart(), release.binaries.cli().display());
     let policy = fs::read_to_string(release.sources.join("examples/hosting-policy.yaml"))?;
     for (machine, owner) in fleet.machines.iter().zip(install::OWNERS) {
