@@ -18,7 +18,7 @@ mod namespace;
 pub mod resolver;
 mod switch;
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context, Result};
 use flate2::read::GzDecoder;
@@ -29,6 +29,7 @@ pub use self::{client::HttpClient, machine::Machine, switch::Switch};
 use self::{machine::Software, switch::Family};
 use crate::{
     binaries::Binaries,
+    condition::hold_condition,
     fleet::all_turns,
     lock::FileLock,
     package::{Archive, Image, Packages},
@@ -182,6 +183,35 @@ impl RealFleet {
             machine.import_image(&archive).await?;
         }
         Ok(())
+    }
+
+    /// Requests a page from `port` of each machine in turn until `work` ends, and fails with the first failed request. Returns the number
+    /// of requests.
+    pub async fn under_load(
+        &self,
+        port: u16,
+        work: impl Future<Output = Result<()>>,
+    ) -> Result<u64> {
+        let mut client = self.switch.client().await?;
+        let mut requests = 0;
+        let load = hold_condition(
+            "every request is answered",
+            Duration::from_hours(1),
+            async || {
+                for machine in &self.machines {
+                    client
+                        .get(&format!("http://{}/", machine.socket(port)))
+                        .await?;
+                    requests += 1;
+                }
+                Ok(())
+            },
+        );
+        tokio::select! {
+            failed = load => failed?,
+            ended = work => ended?,
+        }
+        Ok(requests)
     }
 
     /// Ends all machines and deletes their files. A test that gets here has succeeded.

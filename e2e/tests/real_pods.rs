@@ -309,23 +309,7 @@ async fn a_starved_leader_is_replaced_before_a_request_fails() -> Result<()> {
 
 async fn an_upgrade_fails_no_request_and_restarts_no_container(fleet: &RealFleet) -> Result<()> {
     let before = containers(fleet).await?;
-    let mut client = fleet.switch.client().await?;
-    let mut requests = 0;
-    let load = hold_condition(
-        "every request is answered",
-        Duration::from_hours(1),
-        async || {
-            for machine in &fleet.machines {
-                client.get(&url(machine)).await?;
-                requests += 1;
-            }
-            Ok(())
-        },
-    );
-    tokio::select! {
-        failed = load => failed?,
-        upgraded = upgrade_all(fleet) => upgraded?,
-    }
+    let requests = fleet.under_load(30080, upgrade_all(fleet)).await?;
     eprintln!("helm upgrade: {requests} requests, none failed");
     assert_eq!(containers(fleet).await?, before);
     Ok(())

@@ -7,7 +7,6 @@ use std::{
     collections::BTreeSet,
     fs,
     io::{self, Write as _},
-    time::Duration,
 };
 
 use anyhow::{Result, ensure};
@@ -15,7 +14,7 @@ use hanse_core::level::Level;
 
 use super::{Clients, Drill, FILES, HOME, MEMBERS, ORDERS, Outcomes, Store, setup, writes::now_ms};
 use crate::{
-    condition::{SOON, await_condition, hold_condition},
+    condition::{SOON, await_condition},
     real::{Machine, OPERATOR_REPOSITORY, RealFleet, install},
     release::Release,
 };
@@ -115,10 +114,6 @@ async fn await_rollouts(machine: &Machine) -> Result<()> {
     machine.shell(wait).await.map(drop)
 }
 
-fn url(machine: &Machine) -> String {
-    format!("http://{}/", machine.socket(WEB_PORT))
-}
-
 impl Drill {
     async fn run_the_examples_of(&mut self, release: &Release) -> Result<()> {
         install::open_gateways(&self.fleet).await?;
@@ -139,7 +134,8 @@ impl Drill {
         home.apply(include_str!("releases-web.yaml")).await?;
         let mut client = self.fleet.switch.client().await?;
         for machine in &self.fleet.machines {
-            let answers = async || client.get(&url(machine)).await;
+            let url = format!("http://{}/", machine.socket(WEB_PORT));
+            let answers = async || client.get(&url).await;
             await_condition("the web tier answers", SOON, answers).await?;
         }
         Ok(())
@@ -159,27 +155,11 @@ impl Drill {
     }
 
     async fn upgrade_under_load(&self, is_at_once: bool) -> Result<()> {
-        let mut client = self.fleet.switch.client().await?;
-        let mut requests = 0;
-        let load = hold_condition(
-            "every request is answered",
-            Duration::from_hours(1),
-            async || {
-                for machine in &self.fleet.machines {
-                    client.get(&url(machine)).await?;
-                    requests += 1;
-                }
-                Ok(())
-            },
-        );
         let upgrade = async {
             self.upgrade_the_members(is_at_once).await?;
             self.raise_the_level().await
         };
-        tokio::select! {
-            failed = load => failed?,
-            upgraded = Box::pin(upgrade) => upgraded?,
-        }
+        let requests = self.fleet.under_load(WEB_PORT, Box::pin(upgrade)).await?;
         Ok(writeln!(io::stderr(), "{requests} requests, none failed")?)
     }
 
