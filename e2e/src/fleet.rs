@@ -27,8 +27,10 @@ mod plan;
 mod workload;
 
 use std::{
+    fs, io,
     net::{Ipv4Addr, SocketAddr},
-    path::PathBuf,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
 };
 
 use anyhow::{Context, Result};
@@ -282,6 +284,16 @@ impl Fleet {
         try_join_all(self.seats.iter_mut().map(Seat::kill))
             .await
             .map(drop)
+    }
+
+    /// Replaces `directory` by a directory with links to kubectl and the plugin, for a user's `PATH`.
+    pub fn link_programs(&self, directory: &Path) -> io::Result<()> {
+        if directory.exists() {
+            fs::remove_dir_all(directory)?;
+        }
+        fs::create_dir(directory)?;
+        symlink(self.testbed.kubectl(), directory.join("kubectl"))?;
+        symlink(self.release.binaries.cli(), directory.join("kubectl-hanse"))
     }
 
     /// Keeps all processes running when this process ends, until [`workspace::end_kept`] ends them by the fleet's name.

@@ -175,19 +175,21 @@ pub fn yaml_in_docs() -> io::Result<Vec<String>> {
     let mut blocks = Vec::new();
     for path in files_below(&root().join("docs"))? {
         if path.extension().is_some_and(|it| it == "md") {
-            let page = fs::read_to_string(path)?;
-            for rest in page.split("```yaml\n").skip(1) {
-                // A block in a list item is indented.
-                let indent = &rest[..rest.len() - rest.trim_start().len()];
-                let lines = rest.lines().map(|it| it.strip_prefix(indent).unwrap_or(it));
-                blocks.push(
-                    lines
-                        .take_while(|it| *it != "```")
-                        .collect::<Vec<_>>()
-                        .join("\n"),
-                );
-            }
+            blocks.extend(code_blocks(&fs::read_to_string(path)?, "yaml"));
         }
     }
     Ok(blocks)
+}
+
+/// The code blocks of a Markdown page in one language, without the indentation of a list item.
+#[must_use]
+pub fn code_blocks(page: &str, language: &str) -> Vec<String> {
+    let mut blocks = Vec::new();
+    for rest in page.split(&format!("```{language}\n")).skip(1) {
+        let indent = &rest[..rest.len() - rest.trim_start().len()];
+        let lines = rest.lines().map(|it| it.strip_prefix(indent).unwrap_or(it));
+        let lines: Vec<_> = lines.take_while(|it| *it != "```").collect();
+        blocks.push(lines.join("\n"));
+    }
+    blocks
 }

@@ -43,7 +43,7 @@ struct Arguments {
     /// Print one JSON object per line; the last one is the summary.
     #[arg(long)]
     json: bool,
-    /// Leave everything running at the end, and print the kubeconfigs.
+    /// Leave everything running at the end, print the kubeconfigs, and link kubectl and the plugin into target/demo.
     #[arg(long, conflicts_with = "stop")]
     keep: bool,
     /// Open the dashboard before the leader is killed, and keep everything running until Ctrl-C.
@@ -107,6 +107,7 @@ async fn run(arguments: &Arguments) -> Result<ExitCode> {
         signal::ctrl_c().await?;
     }
     if arguments.keep {
+        fleet.link_programs(&workspace::target_dir().join(FLEET))?;
         events.send(Event::Kept(kubeconfigs(&fleet)?));
         fleet.leave_running()?;
     } else {

@@ -66,7 +66,7 @@ async fn follow_all_pages(fleet: &RealFleet) -> Result<()> {
 
 async fn follow(fleet: &RealFleet, page: &str) -> Result<()> {
     let text = fs::read_to_string(workspace::root().join("docs").join(page))?;
-    for block in blocks(&text) {
+    for block in workspace::code_blocks(&text, "sh") {
         let mut commands = block.replace("CHART", &fleet.packages.chart().to_string_lossy());
         for machine in &fleet.machines {
             commands = commands.replace(
@@ -87,20 +87,6 @@ async fn follow(fleet: &RealFleet, page: &str) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// The blocks of shell commands, without the indentation of a list item.
-fn blocks(page: &str) -> impl Iterator<Item = String> {
-    page.split("```sh\n").skip(1).map(|rest| {
-        let indent = &rest[..rest.len() - rest.trim_start().len()];
-        let lines = rest
-            .lines()
-            .map(|line| line.strip_prefix(indent).unwrap_or(line));
-        lines
-            .take_while(|line| *line != "```")
-            .collect::<Vec<_>>()
-            .join("\n")
-    })
 }
 
 fn runs_in(block: &str, member: &str) -> bool {
