@@ -109,6 +109,7 @@ async fn a_single_of_another_workload_is_reached_wherever_it_runs(fleet: &RealFl
         await_one_counter(fleet, &MEMBERS, "sessions").await?;
     }
     assert_eq!(cluster_ips(fleet).await?, before);
+    a_deleted_stand_in_returns_with_its_cluster_ip(home).await?;
 
     home.shell("kubectl delete fwl sessions -n shop").await?;
     await_condition("the stand-ins are gone", SOON, async || {
@@ -117,6 +118,25 @@ async fn a_single_of_another_workload_is_reached_wherever_it_runs(fleet: &RealFl
         Ok(())
     })
     .await?;
+    Ok(())
+}
+
+/// The API server frees a cluster IP only after it has announced the deletion of the Service. A finalizer widens that gap.
+async fn a_deleted_stand_in_returns_with_its_cluster_ip(member: &Machine) -> Result<()> {
+    let get = "kubectl get service sessions -n shop -o jsonpath={.spec.clusterIP}";
+    let before = member.shell(get).await?;
+    member
+        .shell(&format!(
+            r#"kubectl patch ipaddress {before} --type=merge -p '{{"metadata": {{"finalizers": ["example.com/slow"]}}}}' &&
+            kubectl delete service sessions -n shop --wait=false &&
+            kubectl patch ipaddress {before} --type=merge -p '{{"metadata": {{"finalizers": null}}}}'"#
+        ))
+        .await?;
+    let after = await_condition("the stand-in is back", SOON, async || {
+        member.shell(get).await
+    })
+    .await?;
+    assert_eq!(after, before);
     Ok(())
 }
 

@@ -7,17 +7,22 @@ use hanse_core::{
     gateway::{Addressing, SharedService, Table},
 };
 use hanse_crds::names;
-use hanse_operator_member::cluster::CallError;
+use hanse_operator_member::cluster::{CallError, agenda::backoff};
 use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
 use kube::{Resource as _, ResourceExt as _};
 use serde::Serialize;
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use super::Rounds;
 use crate::services::objects::{self, label};
 
 /// No object has this version, so that a server-side apply with it can only create.
 const CREATE_ONLY: &str = "1";
+
+/// The API server frees a cluster IP only after it has announced the deletion of the Service. A stand-in asks this often for that IP, within 3 s,
+/// before it takes another IP.
+const LAST_IP_ATTEMPTS: u32 = 5;
 
 impl Rounds<'_> {
     /// Deletes the stand-ins and `EndpointSlice`s of Services that `table` lacks.
@@ -188,13 +193,23 @@ impl Rounds<'_> {
         let last_ip = self
             .cluster_ips
             .lock()
-            .get_mut(namespace)
-            .and_then(|it| it.remove(name));
+            .get(namespace)
+            .and_then(|it| it.get(name).cloned());
+        let services = &self.watches.services;
         if let Some(address) = last_ip.filter(|_| wanted["spec"]["clusterIP"].is_null()) {
-            wanted["spec"]["clusterIP"] = json!(address);
+            let mut with_last_ip = wanted.clone();
+            with_last_ip["spec"]["clusterIP"] = json!(address);
+            for failures in 0..LAST_IP_ATTEMPTS {
+                match self.apply(services, namespace, &with_last_ip).await {
+                    Err(CallError::Refused { code: 422, .. }) => {}
+                    result => return result.map(|()| true),
+                }
+                if failures + 1 < LAST_IP_ATTEMPTS {
+                    sleep(backoff(failures)).await;
+                }
+            }
         }
-        self.apply(&self.watches.services, namespace, &wanted)
-            .await?;
+        self.apply(services, namespace, &wanted).await?;
         Ok(true)
     }
 }
