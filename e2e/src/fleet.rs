@@ -378,7 +378,7 @@ fn turn_files() -> Vec<PathBuf> {
 }
 
 /// Waits until no fleet runs, and keeps new fleets from starting: for a story that needs all processors.
-pub(crate) async fn all_turns() -> std::io::Result<Vec<FileLock>> {
+pub(crate) async fn all_turns() -> io::Result<Vec<FileLock>> {
     let mut turns = Vec::new();
     for file in turn_files() {
         turns.push(FileLock::acquire(&file).await?);
@@ -386,7 +386,7 @@ pub(crate) async fn all_turns() -> std::io::Result<Vec<FileLock>> {
     Ok(turns)
 }
 
-async fn turn() -> std::io::Result<FileLock> {
+async fn turn() -> io::Result<FileLock> {
     let turns = turn_files();
     let turns: Vec<_> = turns.iter().map(PathBuf::as_path).collect();
     FileLock::acquire_any(&turns).await
