@@ -208,6 +208,10 @@ impl Rounds<'_> {
                     sleep(backoff(failures)).await;
                 }
             }
+            // A stand-in that is refused for another reason must not delay each later round of its namespace.
+            if let Some(cluster_ips) = self.cluster_ips.lock().get_mut(namespace) {
+                cluster_ips.remove(name);
+            }
         }
         self.apply(services, namespace, &wanted).await?;
         Ok(true)
