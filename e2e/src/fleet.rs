@@ -286,14 +286,20 @@ impl Fleet {
             .map(drop)
     }
 
-    /// Replaces `directory` by a directory with links to kubectl and the plugin, for a user's `PATH`.
+    /// Links kubectl and the plugin into `directory`, for a user's `PATH`.
     pub fn link_programs(&self, directory: &Path) -> io::Result<()> {
-        if directory.exists() {
-            fs::remove_dir_all(directory)?;
+        fs::create_dir_all(directory)?;
+        for (name, program) in [
+            ("kubectl", self.testbed.kubectl().as_path()),
+            ("kubectl-hanse", self.release.binaries.cli()),
+        ] {
+            let link = directory.join(name);
+            if link.is_symlink() {
+                fs::remove_file(&link)?;
+            }
+            symlink(program, link)?;
         }
-        fs::create_dir(directory)?;
-        symlink(self.testbed.kubectl(), directory.join("kubectl"))?;
-        symlink(self.release.binaries.cli(), directory.join("kubectl-hanse"))
+        Ok(())
     }
 
     /// Keeps all processes running when this process ends, until [`workspace::end_kept`] ends them by the fleet's name.
