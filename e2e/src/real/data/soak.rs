@@ -94,6 +94,9 @@ pub async fn run(seed: u64, minutes: u64) -> Result<Report> {
             faults.push(line);
         }
         let healed = Box::pin(drill.heal_and_judge(&mut known_bounds)).await;
+        if healed.is_err() {
+            drill.save_objects().await;
+        }
         healed.with_context(|| format!("seed {seed}, after {faults:#?}"))?;
         let stores = drill.writes.iter();
         let gaps = stores
@@ -197,6 +200,18 @@ impl Drill {
             );
         }
         self.judge_by("soak", &bounds).await
+    }
+
+    /// Writes the objects of each member beside its logs, because the API servers end with the run.
+    async fn save_objects(&self) {
+        for member in MEMBERS {
+            let save = format!(
+                "kubectl get fwl,all,endpointslices,pvc,events --all-namespaces --show-managed-fields -o yaml >{member}/logs/objects.yaml"
+            );
+            if let Err(error) = self.shell(member, &save).await {
+                _ = writeln!(io::stderr(), "{error:#}");
+            }
+        }
     }
 
     async fn memory(&self) -> Result<Memory> {
