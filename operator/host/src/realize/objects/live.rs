@@ -43,8 +43,7 @@ use super::{
 pub(crate) struct Live {
     client: Client,
     agenda: Agenda<WorkloadKey>,
-    /// `None` for an object that was there and is gone.
-    objects: Arc<Mutex<BTreeMap<ObjectId, (WorkloadKey, Option<Seen>)>>>,
+    objects: Arc<Mutex<BTreeMap<ObjectId, (WorkloadKey, State)>>>,
     watched: Arc<Mutex<BTreeSet<GroupKind>>>,
     /// The objects that were seen to have ended by themselves. A Job can be deleted by its time to live before a round sees it.
     /// Each with the hash of its manifest: another object may have taken its name.
@@ -52,6 +51,45 @@ pub(crate) struct Live {
     /// The workloads whose source is this member.
     pub(crate) sources: Arc<Mutex<BTreeSet<WorkloadKey>>>,
     stop: CancellationToken,
+}
+
+/// The newest knowledge about an object.
+#[derive(Debug)]
+enum State {
+    Present(Seen),
+    /// The object was there and is gone, with the revision of its deletion if the watch has shown the deletion.
+    Gone(Option<u64>),
+}
+
+impl State {
+    fn present(&self) -> Option<&Seen> {
+        match self {
+            Self::Present(seen) => Some(seen),
+            Self::Gone(_) => None,
+        }
+    }
+
+    fn is_gone(&self) -> bool {
+        self.present().is_none()
+    }
+
+    /// Whether `seen` adds nothing to this state. A watch's events are in order, but an answer can arrive after the event of a later deletion.
+    fn outdates(&self, seen: &Seen, origin: Origin) -> bool {
+        match self {
+            Self::Present(known) => !seen.is_newer(known),
+            Self::Gone(deletion) => {
+                let both = seen.revision.zip(*deletion);
+                origin == Origin::Answer && both.is_some_and(|(seen, deletion)| seen < deletion)
+            }
+        }
+    }
+}
+
+/// How an object has reached this process.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Watch,
+    Answer,
 }
 
 /// An object as text: as a tree of values it takes several times the memory.
@@ -98,14 +136,14 @@ impl Live {
     pub(crate) fn get(&self, id: &ObjectId) -> Option<Value> {
         let objects = self.objects.lock();
         let (_, object) = objects.get(id)?;
-        serde_json::from_str(&object.as_ref()?.text).ok()
+        serde_json::from_str(&object.present()?.text).ok()
     }
 
     /// Whether the object exists and belongs to this workload.
     pub(crate) fn is_of(&self, id: &ObjectId, key: &WorkloadKey) -> bool {
         let objects = self.objects.lock();
         let known = objects.get(id);
-        known.is_some_and(|(of, object)| of == key && object.is_some())
+        known.is_some_and(|(of, object)| of == key && !object.is_gone())
     }
 
     /// Whether the object was deleted, other than after it had ended.
@@ -114,7 +152,7 @@ impl Live {
             .objects
             .lock()
             .get(id)
-            .is_some_and(|(_, object)| object.is_none());
+            .is_some_and(|(_, object)| object.is_gone());
         gone && !self.has_ended(id)
     }
 
@@ -143,7 +181,7 @@ impl Live {
     /// Forgets the deleted objects of workloads that are not placed here.
     pub(crate) fn forget_gone(&self, is_placed: impl Fn(&WorkloadKey) -> bool) {
         let mut objects = self.objects.lock();
-        objects.retain(|_, (key, object)| object.is_some() || is_placed(key));
+        objects.retain(|_, (key, object)| !object.is_gone() || is_placed(key));
     }
 
     /// Starts a watch for each kind that is not watched yet, in the version beside the kind.
@@ -228,18 +266,22 @@ impl Live {
         let observer = || observer_of(&object.metadata).filter(is_observed);
         let key = workload_of(&object.metadata).or_else(observer)?;
         let value = light(typed(kind, version, object));
-        if self.put(&id, &key, &value) {
+        if self.store(&id, &key, &value, Origin::Watch) {
             self.agenda.mark(key);
         }
         Some(id)
     }
 
-    /// Takes over an object, also the API server's answer to a write before the watch shows it. Returns whether it is new.
-    pub(crate) fn put(&self, id: &ObjectId, key: &WorkloadKey, value: &Value) -> bool {
+    /// Stores the API server's answer to a call, before the watch shows the object.
+    pub(crate) fn put(&self, id: &ObjectId, key: &WorkloadKey, value: &Value) {
+        self.store(id, key, value, Origin::Answer);
+    }
+
+    /// Returns whether the object is new.
+    fn store(&self, id: &ObjectId, key: &WorkloadKey, value: &Value, origin: Origin) -> bool {
         let mut objects = self.objects.lock();
         let (known, seen) = (objects.get(id), Seen::of(value));
-        let known = known.and_then(|(_, known)| known.as_ref());
-        if known.is_some_and(|known| !seen.is_newer(known)) {
+        if known.is_some_and(|(_, known)| known.outdates(&seen, origin)) {
             return false;
         }
         match health::end(value) {
@@ -256,7 +298,7 @@ impl Live {
             }
             None => self.ended.lock().remove(id),
         };
-        objects.insert(id.clone(), (key.clone(), Some(seen)));
+        objects.insert(id.clone(), (key.clone(), State::Present(seen)));
         true
     }
 
@@ -266,9 +308,14 @@ impl Live {
         let Some((key, object)) = objects.get_mut(id) else {
             return;
         };
-        let is_another = |known: &Seen| last.is_some_and(|last| known.is_newer(last));
-        if object.take_if(|known| !is_another(known)).is_some() {
-            self.agenda.mark(key.clone());
+        let revision = last.and_then(|last| last.revision);
+        match object {
+            State::Present(known) if last.is_some_and(|last| known.is_newer(last)) => {}
+            State::Present(_) => {
+                *object = State::Gone(revision);
+                self.agenda.mark(key.clone());
+            }
+            State::Gone(deletion) => *deletion = revision.or(*deletion),
         }
     }
 
@@ -321,6 +368,34 @@ fn id_of(kind: &GroupKind, object: &DynamicObject) -> ObjectId {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_late_answer_does_not_revive_a_deleted_object() {
+        let unused = kube::Config::new("http://127.0.0.1:1".parse().unwrap());
+        let client = Client::try_from(unused).unwrap();
+        let live = Live::new(client, Agenda::new(), CancellationToken::new());
+        let key: WorkloadKey = "acme/shop/web".parse().unwrap();
+        let id = ObjectId {
+            group: "apps".to_owned(),
+            kind: "Deployment".to_owned(),
+            namespace: "shop".to_owned(),
+            name: "web".to_owned(),
+        };
+        let at = |revision: u64| json!({"metadata": {"resourceVersion": revision.to_string()}});
+
+        live.store(&id, &key, &at(10), Origin::Watch);
+        live.deleted(&id, Some(&Seen::of(&at(12))));
+        live.put(&id, &key, &at(11));
+        assert!(live.is_gone(&id));
+
+        live.put(&id, &key, &at(13));
+        assert_eq!(live.get(&id), Some(at(13)));
+
+        // After etcd was restored from a backup, the watch shows lower revisions.
+        live.deleted(&id, Some(&Seen::of(&at(14))));
+        live.store(&id, &key, &at(5), Origin::Watch);
+        assert_eq!(live.get(&id), Some(at(5)));
+    }
 
     #[test]
     fn an_item_of_a_list_gets_its_version_and_kind() {
