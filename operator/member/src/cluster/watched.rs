@@ -10,7 +10,10 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Debug,
     marker::PhantomData,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use futures::{StreamExt, pin_mut};
@@ -78,6 +81,8 @@ type Objects<H> = BTreeMap<ObjectKey, Result<H, String>>;
 #[derive(Debug)]
 struct Inner<H> {
     objects: Mutex<Objects<H>>,
+    /// The revision of the last deletion that the watch delivered. It is read and written under the lock of `objects`.
+    last_deletion: AtomicU64,
     listeners: Mutex<Vec<Agenda<ObjectKey>>>,
     complete: watch::Sender<bool>,
     /// Counts changes, for readers of all objects.
@@ -98,6 +103,7 @@ impl<K, H> Default for Watched<K, H> {
         Self {
             inner: Arc::new(Inner {
                 objects: Mutex::default(),
+                last_deletion: AtomicU64::default(),
                 listeners: Mutex::default(),
                 complete: watch::Sender::new(false),
                 version: watch::Sender::new(0),
@@ -185,10 +191,13 @@ impl<K, H: Held<K>> Watched<K, H> {
 
 impl<K: Resource, H: Held<K>> Watched<K, H> {
     /// Stores the API server's answer to a write before the watch delivers it, so that no reader acts on the older
-    /// object.
+    /// object. An answer that is older than a delivered deletion is dropped: the watch has passed it, and its object may be gone.
     pub fn put(&self, object: K) {
         let key = key_of(&object);
         let mut objects = self.objects();
+        if revision(&object) <= self.inner.last_deletion.load(Ordering::Relaxed) {
+            return;
+        }
         let known = objects.get(&key).and_then(|known| known.as_ref().ok());
         let known = known.and_then(|known| known.read().ok());
         if known.is_none_or(|known| revision(&object) > revision(known.as_ref())) {
@@ -299,7 +308,11 @@ where
             }
             watcher::Event::Delete(object) => {
                 let key = key_of(&object);
-                self.objects().remove(&key);
+                let mut objects = self.objects();
+                objects.remove(&key);
+                let last_deletion = &self.inner.last_deletion;
+                last_deletion.store(revision(&object), Ordering::Relaxed);
+                drop(objects);
                 self.changed(&BTreeSet::from([key]));
             }
         }
@@ -382,6 +395,18 @@ mod tests {
         assert_eq!(seen(&watched), 5);
         watched.put(named("a", "6"));
         assert_eq!(seen(&watched), 6);
+    }
+
+    #[test]
+    fn a_late_answer_does_not_revive_a_deleted_object() {
+        let watched = watched(vec![
+            Event::Apply(DeserializeGuard(Ok(named("a", "5")))),
+            Event::Delete(DeserializeGuard(Ok(named("a", "7")))),
+        ]);
+        watched.put(named("a", "6"));
+        assert_eq!(watched.keys(), BTreeSet::new());
+        watched.put(named("a", "8"));
+        assert_eq!(names(&watched), ["a"]);
     }
 
     #[test]
