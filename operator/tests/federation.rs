@@ -8,6 +8,7 @@
 )]
 
 mod full_disk;
+mod standby;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

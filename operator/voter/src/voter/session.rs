@@ -242,12 +242,10 @@ impl Session {
         lookups: mpsc::Sender<Question>,
         inspections: mpsc::Sender<Question>,
     ) -> Status {
-        if self.role == Role::Active {
-            self.leader.change_standing(|standing| {
-                standing.reports.remove_all_at(&self.name);
-                standing.name_reports.remove_all_at(&self.name);
-            });
-        }
+        self.change_reports(|standing| {
+            standing.reports.remove_all_at(&self.name);
+            standing.name_reports.remove_all_at(&self.name);
+        });
         while let Some(message) = up.next().await {
             if self.role == Role::Active && !self.leader.hosts.is_attached(&self.name, &self.down) {
                 return replaced();
@@ -262,7 +260,7 @@ impl Session {
                 }
                 Some(up::Message::Reports(bytes)) => self.reports(&bytes),
                 Some(up::Message::NameReports(bytes)) => self.name_reports(&bytes),
-                Some(up::Message::Capacity(capacity)) => {
+                Some(up::Message::Capacity(capacity)) if self.role == Role::Active => {
                     self.capacity(&capacity.measured);
                     Ok(())
                 }
@@ -290,7 +288,7 @@ impl Session {
                     self.leader.hosts.take(&self.name, tried);
                     Ok(())
                 }
-                Some(up::Message::Hello(_)) | None => Ok(()),
+                Some(up::Message::Hello(_) | up::Message::Capacity(_)) | None => Ok(()),
             };
             if let Err(status) = handled {
                 return status;
@@ -299,13 +297,27 @@ impl Session {
         Status::cancelled("the member ended the stream")
     }
 
+    /// Changes this member's reports, if this is the newest stream of its active operator. That operator sends only differences, so a change
+    /// by a standby or by a replaced stream would stay for good.
+    fn change_reports(&self, change: impl FnOnce(&mut Standing)) {
+        if self.role == Role::Standby {
+            return;
+        }
+        self.leader.change_standing(|standing| {
+            // Checked under the lock, because a newer stream runs on another thread.
+            if self.leader.hosts.is_attached(&self.name, &self.down) {
+                change(standing);
+            }
+        });
+    }
+
     fn reports(&self, bytes: &[u8]) -> Result<(), Status> {
         let difference: TableDifference<WorkloadKey, PlacementReport> =
             serde_json::from_slice(bytes).map_err(|error| {
                 Status::invalid_argument(format!("the reports are not readable: {error}"))
             })?;
         let state = self.leader.ledger.state();
-        self.leader.change_standing(|Standing { reports, .. }| {
+        self.change_reports(|Standing { reports, .. }| {
             for workload in &difference.gone {
                 reports.remove(workload, &self.name);
             }
@@ -323,30 +335,25 @@ impl Session {
                 Status::invalid_argument(format!("the name reports are not readable: {error}"))
             })?;
         let state = self.leader.ledger.state();
-        let Some(server) = state
-            .members
-            .get(&self.name)
-            .filter(|_| self.role == Role::Active)
-        else {
+        let Some(server) = state.members.get(&self.name) else {
             return Ok(());
         };
-        self.leader
-            .change_standing(|Standing { name_reports, .. }| {
-                for workload in &difference.gone {
-                    name_reports.remove(workload, &self.name);
-                }
-                for (key, mut report) in difference.set {
-                    let Some(workload) = state.workloads.get(&key) else {
-                        continue;
-                    };
-                    let routes = &workload.newest().traffic;
-                    report.restrict(|name| {
-                        server.zones.serve(&key.owner, name)
-                            && routes.iter().any(|route| route.host == name)
-                    });
-                    name_reports.insert(key, self.name.clone(), report.into());
-                }
-            });
+        self.change_reports(|Standing { name_reports, .. }| {
+            for workload in &difference.gone {
+                name_reports.remove(workload, &self.name);
+            }
+            for (key, mut report) in difference.set {
+                let Some(workload) = state.workloads.get(&key) else {
+                    continue;
+                };
+                let routes = &workload.newest().traffic;
+                report.restrict(|name| {
+                    server.zones.serve(&key.owner, name)
+                        && routes.iter().any(|route| route.host == name)
+                });
+                name_reports.insert(key, self.name.clone(), report.into());
+            }
+        });
         Ok(())
     }
 
