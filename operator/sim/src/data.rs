@@ -190,7 +190,7 @@ fn needed_decision(status: &FederatedWorkloadStatus) -> Option<Value> {
         conditions.any(|condition| condition.message.contains(words))
     };
     let is_refused = says("is not served");
-    if is_refused || says("accept-loss") || says("choose another copy") {
+    if is_refused || says("accept-loss") || says("promote another copy") {
         let living = data
             .copies
             .iter()
