@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
-    id::WorkloadKey,
-    traffic::{Challenges, Directory, Listing},
+    id::{Generation, WorkloadKey},
+    traffic::{Challenges, Claim, Directory, Entry, Listing},
     zone::Zones,
 };
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use tokio::time::Instant;
 
 /// The zones at one moment.
@@ -15,6 +15,8 @@ use tokio::time::Instant;
 pub struct Catalog {
     pub(super) zones: Zones,
     pub(super) directory: Directory,
+    /// The listed names for which this server has had an address. Any other name may only lack the first report of its hosts.
+    pub(super) addressed: OrdSet<String>,
     /// The pending ACME challenges of each workload that has any.
     pub(super) challenges: OrdMap<WorkloadKey, Challenges>,
     /// The NS records of each zone whose names the leader sends.
@@ -34,6 +36,25 @@ impl Catalog {
         Self {
             zones,
             ..Self::default()
+        }
+    }
+
+    /// Adds one name of a workload.
+    pub(super) fn list(&mut self, born: Generation, workload: &WorkloadKey, entry: Entry) {
+        if !entry.endpoints.is_empty() {
+            self.addressed.insert(entry.route.host.clone());
+        }
+        self.directory.insert(born, workload, entry);
+    }
+
+    /// Removes the names of the claim `old`, before the names of the claim `new` are listed.
+    pub(super) fn unlist(&mut self, workload: &WorkloadKey, old: &Claim, new: Option<&Claim>) {
+        for route in &old.routes {
+            self.directory.remove(old.born, workload, &route.host);
+            let stays = new.is_some_and(|new| new.routes.iter().any(|it| it.host == route.host));
+            if !stays {
+                self.addressed.remove(&route.host);
+            }
         }
     }
 

@@ -189,11 +189,8 @@ impl Follower<'_> {
     /// Replaces the entries of one workload.
     fn list(&mut self, key: WorkloadKey, row: Option<Routed>) {
         if let Some(old) = self.believed.remove(&key) {
-            for route in &old.claim.routes {
-                self.catalog
-                    .directory
-                    .remove(old.claim.born, &key, &route.host);
-            }
+            let new = row.as_ref().map(|row| &row.claim);
+            self.catalog.unlist(&key, &old.claim, new);
         }
         self.probes.aim(&key, row.as_ref());
         let failed = row.as_ref().map(|row| self.probes.failed(&key, row));
@@ -219,7 +216,7 @@ impl Follower<'_> {
                 needs_lease: row.claim.stops_with_lease && !self.running_on.contains(&key),
                 endpoints: chosen.into_iter().map(|(_, it)| it).collect(),
             };
-            self.catalog.directory.insert(row.claim.born, &key, entry);
+            self.catalog.list(row.claim.born, &key, entry);
         }
         self.believed.insert(key, row);
     }

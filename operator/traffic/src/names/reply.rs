@@ -1,6 +1,9 @@
 //! The reply to one DNS message. Pure.
 
-use hanse_core::{traffic::Listing, workload::DEFAULT_TTL};
+use hanse_core::{
+    traffic::{Entry, Listing},
+    workload::DEFAULT_TTL,
+};
 use hickory_proto::{
     op::{Edns, Header, Message, MessageType, OpCode, Query, ResponseCode},
     rr::{
@@ -126,7 +129,7 @@ impl Responder<'_> {
                 return None;
             }
             (Listing::Host(entry), RecordType::A | RecordType::AAAA | RecordType::ANY) => {
-                if entry.endpoints.is_empty() || entry.needs_lease && !self.holds_lease {
+                if !self.knows_addresses(entry) {
                     return None;
                 }
                 let mut addresses = entry.addresses(asked == RecordType::AAAA, self.random);
@@ -167,6 +170,15 @@ impl Responder<'_> {
             reply.authorities.push(self.soa(zone, servers)?);
         }
         Some(code)
+    }
+
+    /// A name that has lost its addresses, as in a move, gets an empty answer. After SERVFAIL from the other name servers, a resolver would
+    /// wait half a minute for the name server of a lost member, and miss the address of the new host.
+    fn knows_addresses(&self, entry: &Entry) -> bool {
+        if entry.endpoints.is_empty() {
+            return self.holds_lease && self.catalog.addressed.contains(&entry.route.host);
+        }
+        self.holds_lease || !entry.needs_lease
     }
 
     /// The records that a pending ACME challenge gives `name`; `None` if no challenge concerns the query.
@@ -241,7 +253,7 @@ fn text_of(name: &Name) -> String {
 mod tests {
     use hanse_core::{
         id::Generation,
-        traffic::{Directory, Endpoint, Entry},
+        traffic::{Claim, Directory, Endpoint},
     };
     use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
     use serde_json::{from_value, json};
@@ -416,6 +428,45 @@ mod tests {
             .unwrap();
         let types: Vec<_> = reply.answers.iter().map(Record::record_type).collect();
         format!("{:?} {types:?}", reply.response_code)
+    }
+
+    #[test]
+    fn a_name_that_has_lost_its_address_gets_an_empty_answer_and_a_new_name_gets_none() {
+        const NAME: &str = "blog.apps.example";
+        let (mut catalog, workload) = (catalog(), "acme/shop/blog".parse().unwrap());
+        let route = json!({"host": NAME, "to": {"kind": "Service", "name": "web"}});
+        let claim: Claim =
+            from_value(json!({"routes": [route], "born": 3, "stopsWithLease": false})).unwrap();
+        let report = |catalog: &mut Catalog, has_address: bool| {
+            let endpoint = has_address.then(|| Endpoint {
+                addresses: [[192, 0, 2, 1].into()].into(),
+                ready: 1,
+            });
+            let entry = Entry {
+                route: claim.routes[0].clone(),
+                needs_lease: false,
+                endpoints: Vec::from_iter(endpoint),
+            };
+            catalog.unlist(&workload, &claim, Some(&claim));
+            catalog.list(claim.born, &workload, entry);
+            outcome(catalog, NAME, RecordType::A)
+        };
+        assert_eq!(report(&mut catalog, false), "ServFail []");
+        assert_eq!(report(&mut catalog, true), "NoError [A]");
+        assert_eq!(report(&mut catalog, false), "NoError []");
+        assert_eq!(report(&mut catalog, false), "NoError []");
+
+        let cut_off = Responder {
+            catalog: &catalog,
+            holds_lease: false,
+            random: 0,
+        };
+        let packet = query(NAME, RecordType::A).to_vec().unwrap();
+        let (reply, _) = cut_off.reply(&packet).unwrap();
+        assert_eq!(reply.response_code, ResponseCode::ServFail);
+
+        catalog.unlist(&workload, &claim, None);
+        assert_eq!(report(&mut catalog, false), "ServFail []");
     }
 
     #[test]
