@@ -38,24 +38,28 @@ async fn follow_the_page(events: &[Value]) -> Result<()> {
         anyhow::bail!("the page does not have two blocks of commands");
     };
     let session = workspace::code_blocks(PAGE, "console").concat();
-    let commands: Vec<_> = first
-        .lines()
-        .chain(session.lines().filter_map(|line| line.strip_prefix("$ ")))
-        .chain(last.lines())
-        .filter(|line| !line.starts_with("cargo demo"))
-        .collect();
-    let target = workspace::target_dir().display().to_string();
-    let script = commands.join("\n").replace("$PWD/target", &target);
-    let mut shell = Command::new("/bin/sh");
-    shell.args(["-ec", &script]).env("KUBECONFIG", kubeconfig);
-    let printed = output_of(shell.env("PATH", "/nonexistent")).await?;
+    let prompted = session.lines().filter_map(|line| line.strip_prefix("$ "));
+    let printed = run_in_shell(first.lines().chain(prompted), kubeconfig).await?;
     for shown in session.lines() {
         ensure!(
             shown.starts_with(['$', '.']) || printed.lines().any(|it| words(it) == words(shown)),
             "the page shows `{shown}`, but the commands printed:\n{printed}"
         );
     }
+    // The last block prints a status too, which must not pass for the output of the earlier commands.
+    run_in_shell(first.lines().chain(last.lines()), kubeconfig).await?;
     Ok(())
+}
+
+async fn run_in_shell(lines: impl Iterator<Item = &str>, kubeconfig: &str) -> Result<String> {
+    let commands: Vec<_> = lines
+        .filter(|line| !line.starts_with("cargo demo"))
+        .collect();
+    let target = workspace::target_dir().display().to_string();
+    let script = commands.join("\n").replace("$PWD/target", &target);
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-ec", &script]).env("KUBECONFIG", kubeconfig);
+    output_of(shell.env("PATH", "/nonexistent")).await
 }
 
 /// The words of a line, without an age such as `7s`.

@@ -129,7 +129,9 @@ pub(crate) async fn withdraw(fleet: &Fleet, home: &str) -> Result<()> {
     fleet
         .await_value(home, "service/web", "shop", "{.spec.type}", "ClusterIP")
         .await?;
-    fleet.apply_example(home, "web.yaml").await
+    fleet.apply_example(home, "web.yaml").await?;
+    // The status is AT RISK until each host has applied this edit.
+    fleet.hanse(home, &["status", "--wait"]).await.map(drop)
 }
 
 async fn edit(fleet: &Fleet, home: &str, patch: &serde_json::Value) -> Result<()> {
