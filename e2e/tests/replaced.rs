@@ -57,6 +57,8 @@ async fn a_copied_member_starts_in_another_cluster_only_if_its_owner_says_so() -
 
     fleet.operator(LOST)?.restart_with(&flag).await?;
     await_lease(&fleet, Lease::Held).await?;
+    // The operator renews its lease before it mirrors the workload into the new cluster.
+    fleet.await_ready(SPARE, WEB.name, WEB.namespace).await?;
     let more = json!({"spec": {"placement": {"replicas": 12}}});
     fleet.patch_workload(SPARE, &WEB, &more).await?;
     let each = [(STAYS, 6), (SPARE, 6)];
