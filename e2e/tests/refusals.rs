@@ -44,16 +44,7 @@ async fn a_share_leaves_a_member_whose_port_is_taken(fleet: &Fleet) -> Result<()
         "{}",
         &[&service("web"), &deployment("web", 6)],
     );
-    let web = impatient(&web);
-    fleet.apply_yaml(HOME, &web).await?;
-    fleet
-        .await_words(HOME, "web", "ports", "riga: Service 'web': ")
-        .await?;
-    fleet.await_ready(HOME, "web", "ports").await?;
-    let hosts = fleet
-        .value(HOME, "fwl/web", "ports", "{.status.placements[*].member}")
-        .await?;
-    ensure!(hosts == "bergen lubeck", "it runs on {hosts}");
+    await_refusal_and_move(fleet, &web, "ports", "riga: Service 'web': ").await?;
     let why = fleet
         .value(
             HOME,
@@ -226,25 +217,30 @@ async fn a_share_leaves_a_member_whose_quota_is_used_up(fleet: &Fleet) -> Result
                  scopes: [NotTerminating]}}";
     fleet.apply_yaml("riga", quota).await?;
     let web = workload("web", "quotas", "{}", &[&deployment("web", 6)]);
-    fleet.apply_yaml(HOME, &impatient(&web)).await?;
-    fleet
-        .await_words(
-            HOME,
-            "web",
-            "quotas",
-            "riga: Deployment 'web' cannot create its pods: ",
-        )
-        .await?;
-    fleet.await_ready(HOME, "web", "quotas").await?;
-    let hosts = fleet
-        .value(HOME, "fwl/web", "quotas", "{.status.placements[*].member}")
-        .await?;
-    ensure!(hosts == "bergen lubeck", "it runs on {hosts}");
-    Ok(())
+    let refusal = "riga: Deployment 'web' cannot create its pods: ";
+    await_refusal_and_move(fleet, &web, "quotas", refusal).await
 }
 
-/// The workload with little patience for refusals.
-fn impatient(workload: &str) -> String {
-    let patience = "spec:\n  failover: {unplaceableAfter: 3s}\n  placement";
-    workload.replace("spec:\n  placement", patience)
+/// Applies the workload `web`, and waits until its status names the refusal and then until it has left riga and is ready.
+///
+/// The condition `Ready` names a refusal only until the share moves, so the share may move only after the test has read the condition.
+async fn await_refusal_and_move(
+    fleet: &Fleet,
+    web: &str,
+    namespace: &str,
+    refusal: &str,
+) -> Result<()> {
+    fleet.apply_yaml(HOME, &with_patience(web, "1h")).await?;
+    fleet.await_words(HOME, "web", namespace, refusal).await?;
+    fleet.apply_yaml(HOME, &with_patience(web, "3s")).await?;
+    let hosts = "{.status.placements[*].member}";
+    fleet
+        .await_value(HOME, "fwl/web", namespace, hosts, "bergen lubeck")
+        .await?;
+    fleet.await_ready(HOME, "web", namespace).await
+}
+
+fn with_patience(workload: &str, patience: &str) -> String {
+    let failover = format!("spec:\n  failover: {{unplaceableAfter: {patience}}}\n  placement");
+    workload.replace("spec:\n  placement", &failover)
 }
