@@ -80,6 +80,11 @@ pub(super) async fn script(name: &str, argument: &Path) -> Result<String> {
     output_of(name, command.arg(argument), "").await
 }
 
+/// Under load a follower may get no whole `Live` copy, and can still take the data over.
+fn is_following(copy: &Value) -> bool {
+    copy["state"] == "Current" || copy["busy"] == true && copy["state"] != "Diverged"
+}
+
 impl Drill {
     /// `MariaDB` writes at each start, so the source's files wait for their owner if the kubelet was faster than the hold.
     pub(super) async fn give_up_late_writes(&self) -> Result<()> {
@@ -94,7 +99,7 @@ impl Drill {
                 self.shell(HOME, "kubectl hanse resync shop/blog bergen --yes")
                     .await?;
             }
-            ensure!(copy_in(&status, SOURCE)?["state"] == "Current", "{status}");
+            ensure!(is_following(copy_in(&status, SOURCE)?), "{status}");
             Ok(())
         });
         Ok(followed.await?)
@@ -129,7 +134,6 @@ impl Drill {
         Ok(())
     }
 
-    /// Under load a follower may get no whole copy, and can still take the data over.
     async fn await_follower(&self, primary: &str, follower: &str) -> Result<()> {
         let follows = await_condition(format!("{follower} follows {primary}"), SOON, async || {
             let status = self.status(BLOG).await?;
@@ -137,7 +141,7 @@ impl Drill {
             ensure!(
                 status["data"]["primary"] == primary
                     && status["failover"]["pending"].is_null()
-                    && (copy["state"] == "Current" || copy["busy"] == true),
+                    && is_following(copy),
                 "{status}"
             );
             Ok(())
