@@ -94,7 +94,7 @@ impl Drill {
         self.show(
             SOURCE,
             &format!(
-                "kubectl hanse drill shop/shop --rehearse --timeout=2m --check '{}'",
+                "kubectl hanse drill shop/shop --rehearse --timeout=3m --check '{}'",
                 check.display()
             ),
         )
