@@ -39,8 +39,9 @@ const CLIENTS: [(Store, &str); 3] = [
 /// The shop's database and volume have two followers each, and the blog has one follower.
 const COPIES: usize = 5;
 
-/// Prints the anonymous resident memory in KiB and the subcommand of each of Hanse's processes on a node.
-const MEMORY: &str = "for process in $(pgrep --exact hanse-operator); do \
+/// Prints the anonymous resident memory in KiB and the subcommand of each of Hanse's processes on a node. A mover that has changed its
+/// role runs as `/proc/self/exe`.
+const MEMORY: &str = "for process in $(pgrep --exact hanse-operator; pgrep --full '^/proc/self/exe mover'); do \
     echo $(awk '/^RssAnon/ { print $2 }' /proc/$process/status) $(tr '\\0' ' ' </proc/$process/cmdline | cut -d' ' -f2); done";
 
 /// The results of one run.
