@@ -31,7 +31,9 @@ impl Pair {
                 &json!({"listen": listen, "backends": backends}),
             );
             let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": {"seeds": ByteString(vec![number; 32])}});
-            let metadata = json!({"name": name, "labels": {"hanse.dev/gateway": name}});
+            // A gateway reads a ConfigMap as a table only if its name is GATEWAY.NAMESPACE.
+            let metadata =
+                json!({"name": format!("{name}.shop"), "labels": {"hanse.dev/gateway": name}});
             let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"table": table.to_string()}});
             fleet
                 .apply_yaml("lubeck", &format!("{secret}\n{config_map}"))
