@@ -35,6 +35,9 @@ const COLLECT: Duration = Duration::from_millis(20);
 /// How many of these are between two heartbeats of a member, by default half a second.
 const TURNS: u64 = 25;
 
+/// The stream numbers up to this value belong to the real voter, which counts from 1. The leader keeps one stream for each voter and number.
+const RESERVED_STREAMS: u64 = 1_000;
+
 pub(super) struct Relay {
     pub(super) client: FederationClient<Channel>,
     last: AtomicU64,
@@ -68,7 +71,7 @@ impl Relay {
         });
         Self {
             client,
-            last: AtomicU64::new(0),
+            last: AtomicU64::new(RESERVED_STREAMS),
             streams,
             _peers: peers,
             heartbeats: heartbeats.abort_handle(),
