@@ -97,7 +97,9 @@ async fn start_leader(directory: &Path) -> Result<(Child, Invitation)> {
 
 async fn measure(arguments: &Arguments, attached: Attached) -> Result<()> {
     let (directory, members) = (&arguments.directory, arguments.members);
-    let (mut leader, invitation) = start_leader(directory).await?;
+    // The leader is killed, so it cannot remove its own ledger.
+    let leader_directory = tempfile::tempdir_in(directory)?;
+    let (mut leader, invitation) = start_leader(leader_directory.path()).await?;
     let voters = invitation.voters.clone();
     let first = Member::start("member-0", Entry::Join(invitation), Votes::No, directory).await?;
     let mut others = Vec::new();
@@ -111,7 +113,18 @@ async fn measure(arguments: &Arguments, attached: Attached) -> Result<()> {
     }
     let all = first.until(|_| true).await?.members.len() + members;
     let begun = Instant::now();
-    let light = join(members, &first, &others, &voters).await?;
+    let light = join(members, &first, &others, &voters).await;
+    let reached = first.until(|_| true).await?;
+    let light = light.with_context(|| {
+        format!(
+            "a join failed after {:.0?} with {} members, while '{}' leads in term {}: the members reach only the first leader, \
+             so use fewer --members if this machine is overloaded",
+            begun.elapsed(),
+            reached.members.len(),
+            reached.federation.leader,
+            reached.federation.term
+        )
+    })?;
     let before = first.until(|slice| slice.members.len() == all).await?;
     let joined = begun.elapsed();
     sleep(Duration::from_secs(5)).await;
