@@ -29,6 +29,10 @@ use super::{
     term::{Leader, Term},
 };
 
+/// A pass of the loop reads every lease, and heartbeats wait meanwhile. So the loop pauses for a millisecond per this many leases, which is
+/// 50 ms at the limit of members. Without the pause, a burst of entries or of returning members would starve the heartbeats.
+const LEASES_PER_MS_OF_PAUSE: u64 = 200;
+
 /// Runs the loop whenever this node is the leader, until `stop`.
 pub(super) async fn run(leader: Leader, stop: CancellationToken) {
     // It holds the whole state, and ends with this seat: another may follow in the same process.
@@ -132,6 +136,11 @@ async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>) {
         let next = leader.state.lessor(|lessor| lessor.next_look(now));
         let wait = next.map_or(Duration::MAX, |at| at.saturating_sub(now));
         let look = Instant::now() + wait.min(leader.look_every());
+        let leases = leader.state.lessor(|lessor| lessor.holders()) as u64;
+        let pause = Duration::from_millis(leases / LEASES_PER_MS_OF_PAUSE);
+        if !pause.is_zero() {
+            sleep(pause.min(leader.look_every())).await;
+        }
         tokio::select! {
             changed = applied.changed() => if changed.is_err() { return },
             () = leader.state.look.notified() => {}
