@@ -269,6 +269,9 @@ impl Drill {
 
     async fn resync(&mut self, primary: &str, member: &str) -> Result<()> {
         self.await_copies(primary, &[member], "Diverged").await?;
+        // The clients' pods belong to no workload, and Hanse deletes a guest namespace when the resync has removed its last copy.
+        let annotate = "kubectl annotate namespace amber--shop hanse.dev/keeps";
+        self.shell(member, &format!("{annotate}=true")).await?;
         for writes in &self.writes {
             let resync = format!(
                 "kubectl hanse resync shop/{} {member} --yes",
@@ -277,6 +280,7 @@ impl Drill {
             self.shell(HOME, &resync).await?;
         }
         self.await_copies(primary, &[member], "Current").await?;
+        self.shell(member, &format!("{annotate}-")).await?;
         self.await_clients(&MEMBERS).await
     }
 
