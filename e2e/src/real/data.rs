@@ -433,10 +433,14 @@ impl Drill {
                 clients.list(fleet, store).await
             })
             .await?;
+            let longest_gap_s = writes.longest_gap_s(writes.judged_ms);
             let outcome = writes
                 .judge(&stored, after_ms)
                 .with_context(|| format!("{name}, {event}"))?;
-            writeln!(io::stderr(), "{name}, {event}: {outcome:?}")?;
+            writeln!(
+                io::stderr(),
+                "{name}, {event}: {outcome:?}, longest gap {longest_gap_s} s"
+            )?;
             self.outcomes
                 .entry(name)
                 .or_default()

@@ -18,7 +18,8 @@ use crate::{real::RealFleet, workspace};
 pub struct Outcome {
     /// The acknowledged writes since the last event.
     pub writes: usize,
-    /// The longest time in which no server took a write, in seconds.
+    /// The time from the first server's last write to the last server's first write, in seconds. It includes the working time of each server
+    /// between these two, and a restart counts as another server.
     pub outage_s: f64,
     /// The acknowledged writes that are missing.
     pub lost_writes: usize,
@@ -55,7 +56,7 @@ pub(super) struct Writes {
     pub(super) store: Store,
     by_id: BTreeMap<String, Write>,
     /// The last write that an earlier event has judged.
-    judged_ms: u64,
+    pub(super) judged_ms: u64,
     known_losses: BTreeSet<String>,
 }
 
