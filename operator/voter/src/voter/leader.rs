@@ -30,7 +30,7 @@ use super::{
 };
 
 /// A pass of the loop reads every lease, and heartbeats wait meanwhile. So the loop pauses for a millisecond per this many leases, which is
-/// 50 ms at the limit of members. Without the pause, a burst of entries or of returning members would starve the heartbeats.
+/// 50 ms among 10,000 members. Without the pause, a burst of entries or of returning members would starve the heartbeats.
 const LEASES_PER_MS_OF_PAUSE: u64 = 200;
 
 /// Runs the loop whenever this node is the leader, until `stop`.
