@@ -473,6 +473,31 @@ async fn the_mover_follows_the_application_off_a_drained_node() -> Result<()> {
     fleet.end().await
 }
 
+/// Pod security refuses the pod here, as an open hold does when the webhook times out.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run rare` runs it"]
+async fn a_refused_pod_does_not_wait_for_the_backoff_of_a_long_hold() -> Result<()> {
+    let fleet = source_with_a_volume("refused-pod").await?;
+    fleet.await_ready(SOURCE, "wiki", "shop").await?;
+    let kubectl = async |line: &str| {
+        let arguments: Vec<_> = line.split(' ').collect();
+        fleet.kubectl(SOURCE, &arguments).await
+    };
+    kubectl("label namespace shop pod-security.kubernetes.io/enforce=restricted").await?;
+    kubectl("-n shop delete pods -l app=wiki").await?;
+    // Each change makes the controller try a pod, and each refusal doubles its backoff, up to 16 minutes.
+    for attempt in 0..25 {
+        let change = format!("-n shop annotate rs -l app=wiki --overwrite attempt={attempt}");
+        kubectl(&change).await?;
+    }
+    assert_eq!(kubectl("-n shop get pods -l app=wiki -o name").await?, "");
+    kubectl("label namespace shop pod-security.kubernetes.io/enforce-").await?;
+    await_common_node(&fleet).await?;
+    let woken = r"-n shop get rs -l app=wiki -o jsonpath={..annotations.hanse\.dev/released}";
+    assert_ne!(kubectl(woken).await?, "");
+    fleet.end().await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "`.ci/run rare` runs it"]
 async fn an_uninstalled_release_loses_its_claim_and_can_leave() -> Result<()> {

@@ -2,6 +2,7 @@
 //! pods and [`Admission`] gives them fences, both without a change of these objects. [`Prerequisite`]s stay outside the manifests.
 
 mod admission;
+mod backoff;
 pub mod helm;
 mod hold;
 mod left_behind;
@@ -13,6 +14,7 @@ mod tests;
 
 pub use self::{
     admission::Admission,
+    backoff::{RELEASED_ANNOTATION, is_wake_due, may_back_off},
     hold::{HELD, HOLD_LABEL, Hold},
     left_behind::{is_incidental, stays_behind, stays_behind_beside},
     prerequisites::{ALIASES_ANNOTATION, Classes, Prerequisite, REQUIRES_ANNOTATION},

@@ -15,7 +15,7 @@ use std::{collections::BTreeMap, time::Duration};
 use hanse_core::{
     data::{Role, is_mover},
     id::WorkloadKey,
-    source::{Admission, Hold},
+    source::{Admission, Hold, may_back_off},
     state::{Keep, Removal},
     workload::SOURCE_LABEL,
 };
@@ -383,12 +383,22 @@ impl Sources<'_> {
         // Only a guard keeps a pod from the volumes of a mover that has yet to learn its new role.
         let is_restored = are_movers_ready && is_prepared && !prepared.awaits_promotion;
         let pending = holder.open(is_restored).await?;
+        if self.has_backoff(observed) {
+            holder.wake_again().await?;
+        }
         if let Some(fencing) = fencing.filter(|_| is_prepared && pending.is_none()) {
             findings.unprepared = self
                 .replace_unfenced(holder, observed, fencing, are_movers_ready)
                 .await?;
         }
         Ok(pending)
+    }
+
+    /// Whether a controller of the application may wait after a denied pod. Reads only the watches.
+    fn has_backoff(&self, observed: &Observed) -> bool {
+        let objects = observed.objects.iter();
+        let mut live = objects.filter_map(|(id, _)| self.stores.live.get(id));
+        live.any(|object| may_back_off(&object))
     }
 
     /// Holds the pods of a `Single` that another member may start. Returns the cause of a wait.

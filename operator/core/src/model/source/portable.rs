@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::RELEASED_ANNOTATION;
 use crate::{
     data::make_portable,
     exported::{leave_out, remove_empty},
@@ -62,6 +63,7 @@ pub(super) fn manifest_of(live: &Value) -> Value {
             .get_mut("annotations")
             .and_then(Value::as_object_mut)
         {
+            annotations.remove(RELEASED_ANNOTATION);
             annotations.retain(|name, _| {
                 STATUS_ANNOTATIONS
                     .iter()

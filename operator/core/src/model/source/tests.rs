@@ -225,3 +225,37 @@ fn only_the_pooler_of_the_copied_database_comes_along() {
         .collect();
     assert_eq!(names, ["foreign"]);
 }
+
+#[test]
+fn a_stateful_set_is_woken_only_while_its_next_pod_is_due() {
+    for (policy, created, ready, expected) in [
+        ("OrderedReady", 0, 0, true),
+        ("OrderedReady", 1, 1, true),
+        ("OrderedReady", 1, 0, false),
+        ("Parallel", 1, 0, true),
+        ("Parallel", 2, 0, false),
+    ] {
+        let spec = json!({"replicas": 2, "podManagementPolicy": policy});
+        let mut set = live("apps/v1", "StatefulSet", "redis", &spec);
+        set["status"] = json!({"replicas": created, "readyReplicas": ready});
+        assert_eq!(is_wake_due(&set, 0), expected, "{set}");
+    }
+}
+
+#[test]
+fn a_refused_replica_set_is_woken_at_most_every_five_seconds() {
+    let mut set = live("apps/v1", "ReplicaSet", "wiki", &json!({"replicas": 1}));
+    assert!(!is_wake_due(&set, 0));
+    set["status"] = json!({"conditions": [{"type": "ReplicaFailure", "status": "True"}]});
+    set["metadata"]["annotations"][RELEASED_ANNOTATION] = json!("10000");
+    let due = [0, 10_000, 14_999, 15_000].map(|now_ms| is_wake_due(&set, now_ms));
+    assert_eq!(due, [true, false, false, true]);
+}
+
+#[test]
+fn waking_a_controller_changes_no_manifest() {
+    let set = live("apps/v1", "StatefulSet", "redis", &json!({"replicas": 1}));
+    let mut woken = set.clone();
+    woken["metadata"]["annotations"][RELEASED_ANNOTATION] = json!("10000");
+    assert_eq!(portable::manifest_of(&woken), portable::manifest_of(&set));
+}

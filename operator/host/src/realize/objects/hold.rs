@@ -2,7 +2,7 @@
 
 use hanse_core::{
     id::WorkloadKey,
-    source::{HELD, Hold},
+    source::{HELD, Hold, RELEASED_ANNOTATION, is_wake_due},
 };
 use hanse_operator_member::cluster::{CallError, Cluster, applying, bounded};
 use k8s_openapi::api::apps::v1::{ReplicaSet, StatefulSet};
@@ -10,9 +10,6 @@ use kube::{Api, api::ListParams};
 use serde_json::{Value, json};
 
 use super::{Actor, Objects, Write, id::ObjectId};
-
-/// A change of this annotation ends the backoff of a controller whose pods were denied.
-const RELEASED_ANNOTATION: &str = "hanse.dev/released";
 
 const NO_POLICY: &str = "the admission policy that holds its pods; if that lasts, check the chart value `rbac.sources`, and restart \
     an API server that has seen the policy's binding deleted";
@@ -90,6 +87,23 @@ impl Holder<'_> {
         if self.denies(&self.hold.application_pod(self.key)).await? {
             return Ok(Some("the API server to admit its pods".to_owned()));
         }
+        self.wake(|set| set["spec"]["replicas"] != 0).await?;
+        self.put(&self.opened(is_fenced, false)).await?;
+        Ok(None)
+    }
+
+    /// Wakes the controllers that lack a pod although the hold is open.
+    pub(crate) async fn wake_again(&self) -> Result<(), CallError> {
+        let found = self.config_map().await?.unwrap_or_default();
+        if found["wasClosed"] == "true" {
+            return Ok(());
+        }
+        let now_ms = self.cluster.clock.now_ms();
+        self.wake(|set| is_wake_due(set, now_ms)).await
+    }
+
+    /// Ends the backoff of each `ReplicaSet` and `StatefulSet` of the application that is due.
+    async fn wake(&self, is_due: impl Fn(&Value) -> bool) -> Result<(), CallError> {
         let (client, all) = (&self.cluster.client, ListParams::default());
         let replica_sets =
             bounded(Api::<ReplicaSet>::namespaced(client.clone(), self.namespace).list(&all))
@@ -102,9 +116,7 @@ impl Holder<'_> {
             .map(|set| json!(set))
             .chain(stateful_sets.iter().map(|set| json!(set)));
         let waiting: Vec<_> = sets
-            .filter(|set| {
-                set["spec"]["replicas"] != 0 && self.hold.covers(&set["spec"]["template"])
-            })
+            .filter(|set| is_due(set) && self.hold.covers(&set["spec"]["template"]))
             .collect();
         let wake = json!({"metadata": {"annotations": {RELEASED_ANNOTATION: self.cluster.clock.now_ms().to_string()}}});
         for set in waiting {
@@ -112,8 +124,7 @@ impl Holder<'_> {
                 .merge(&ObjectId::of_object(self.namespace, &set), "v1", &wake)
                 .await?;
         }
-        self.put(&self.opened(is_fenced, false)).await?;
-        Ok(None)
+        Ok(())
     }
 
     /// Whether the policy admits only pods with a fence.
