@@ -91,6 +91,9 @@ pub async fn run(seed: u64, minutes: u64) -> Result<Report> {
             let line = format!("{} s, {safety}: {fault:?}", began.elapsed().as_secs());
             writeln!(io::stderr(), "{line}")?;
             let injected = Box::pin(drill.inject(fault, safety == "Safe")).await;
+            if injected.is_err() {
+                drill.save_objects().await;
+            }
             injected.with_context(|| format!("seed {seed}, {line}"))?;
             faults.push(line);
         }
