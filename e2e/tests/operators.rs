@@ -78,6 +78,54 @@ async fn a_member_with_two_operators_misses_neither() -> Result<()> {
     fleet.end().await
 }
 
+/// Missing RBAC rights stand in for a slow API server: the operator's second turn ends before it has listed the workloads.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run rare` runs it"]
+async fn an_operator_that_lost_the_lease_during_its_start_acts_again() -> Result<()> {
+    let mut plan = MemberPlan::new("lubeck").owner("amber");
+    plan.operator_flags = shared();
+    let fleet = Fleet::federated("interrupted-start", [plan]).await?;
+    fleet.create_namespaces("lubeck", &["shop"]).await?;
+
+    allow_on_workloads(&fleet, "get").await?;
+    interrupt_turn(&fleet).await?;
+    interrupt_turn(&fleet).await?;
+    allow_on_workloads(&fleet, "*").await?;
+
+    let web = yaml::workload("web", "shop", "{}", &[&yaml::deployment("web", 1)]);
+    fleet.apply_yaml("lubeck", &web).await?;
+    fleet.await_ready("lubeck", "web", "shop").await?;
+    fleet.end().await
+}
+
+/// Sets the only verb of the first rule of lubeck's `ClusterRole`, which covers the workloads.
+async fn allow_on_workloads(fleet: &Fleet, verb: &str) -> Result<()> {
+    let patch = json!([
+        {"op": "test", "path": "/rules/0/resources/0", "value": "federatedworkloads"},
+        {"op": "replace", "path": "/rules/0/verbs", "value": [verb]},
+    ]);
+    let patch = format!("--patch={patch}");
+    let role = "clusterrole/hanse-system:hanse";
+    let arguments = ["patch", role, "--type=json", &patch];
+    fleet.kubectl("lubeck", &arguments).await.map(drop)
+}
+
+/// Gives the Lease to an operator that never renews it, and waits until lubeck's operator is active again.
+async fn interrupt_turn(fleet: &Fleet) -> Result<()> {
+    let patch = r#"--patch={"spec": {"holderIdentity": "absent"}}"#;
+    let namespace = names::DEFAULT_NAMESPACE;
+    let arguments = ["patch", "lease/hanse-member", "-n", namespace, patch];
+    fleet.kubectl("lubeck", &arguments).await?;
+    await_active(fleet, "first").await?;
+    await_condition("the operator begins its next turn", SOON, async || {
+        let metrics = fleet.operator_of("lubeck")?.metrics().await?;
+        ensure!(metrics.contains("hanse_active 1"), "it is a standby");
+        Ok(())
+    })
+    .await?;
+    Ok(())
+}
+
 /// The different things that the workload's status says until so many replicas are wanted.
 async fn seen_until(client: kube::Client, desired: i32) -> Result<Vec<String>> {
     let api: Api<FederatedWorkload> = Api::namespaced(client, WEB.namespace);

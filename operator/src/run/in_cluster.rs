@@ -107,8 +107,14 @@ fn local_cluster(settings: &Settings, environment: &Environment, client: kube::C
     }
 }
 
-/// The tasks themselves.
+/// Runs the tasks until `member.stop`, and then drops them. A task that ignored the token would otherwise block this operator's next
+/// turn, in which the operator holds the `Lease` and keeps the standby from acting.
 async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics) {
+    let tasks = Box::pin(tasks(member, client, metrics));
+    member.stop.run_until_cancelled(tasks).await;
+}
+
+async fn tasks(member: &Attachment, client: kube::Client, metrics: RealizeMetrics) {
     let Attachment {
         settings,
         environment,
@@ -150,9 +156,9 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
     // Each level of nested futures copies its children through its own stack frame, so the large futures are boxed.
     tokio::join!(
         Box::pin(local.keep(&cluster, stop)),
-        stop.run_until_cancelled(Box::pin(keys.rotate(uplink, &local.federations))),
+        Box::pin(keys.rotate(uplink, &local.federations)),
         observe::run(&cluster, uplink, &local, &sender, &problems, given, stop),
-        stop.run_until_cancelled(Box::pin(policy)),
+        Box::pin(policy),
         observe::report_capacity_with(
             &cluster.client,
             uplink,
@@ -162,8 +168,8 @@ async fn live(member: &Attachment, client: kube::Client, metrics: RealizeMetrics
         ),
         realize::run(&cluster, uplink, &terms, membership, metrics, stop),
         report::run(&cluster, uplink, &reported, stop),
-        stop.run_until_cancelled(Box::pin(zones)),
-        stop.run_until_cancelled(Box::pin(records)),
+        Box::pin(zones),
+        Box::pin(records),
         services::run(&cluster, uplink, &terms, &settings.gateway, stop),
         notify::run(&cluster, uplink, &local, webhook, stop),
     );

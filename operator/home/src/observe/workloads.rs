@@ -109,7 +109,10 @@ pub(super) async fn run(
     stop: &CancellationToken,
 ) {
     let agenda = Agenda::new();
-    tokio::join!(objects.completed(), definitions.known());
+    let listed = async { tokio::join!(objects.completed(), definitions.known()) };
+    if stop.run_until_cancelled(listed).await.is_none() {
+        return;
+    }
     objects.tell(&agenda);
     let observer = Observer {
         cluster,
