@@ -63,7 +63,7 @@ pub mod volume;
 pub mod wire;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 // The paths of earlier releases.
 #[doc(hidden)]

@@ -8,4 +8,4 @@ mod rewound;
 mod stores;
 mod strangers;
 mod succession;
-mod testbed;
+pub(crate) mod testbed;

@@ -54,6 +54,8 @@ pub(super) async fn run(leader: Leader, stop: CancellationToken) {
             },
         };
         info!(term, "leading");
+        // Once the term has begun, the own member may receive a slice that lists only the standbys that have attached again.
+        let has_standby = predecessor.is_some_and(|node| leader.knew_standby(node));
         leader.state.begin_term(term);
         let tasks = [
             spawn(&leader, move |state| slices::publish(state, term)),
@@ -62,7 +64,7 @@ pub(super) async fn run(leader: Leader, stop: CancellationToken) {
         let end = tokio::select! {
             () = stop.cancelled() => return,
             _ = leadership.wait_for(|now| !now.is_self || now.term != term) => "the term ended".to_owned(),
-            () = lead(&leader, term, predecessor) => "the ledger is closed".to_owned(),
+            () = lead(&leader, term, predecessor, has_standby) => "the ledger is closed".to_owned(),
         };
         info!(term, reason = end, "no longer leading");
         leader.state.lessor(Lessor::follow);
@@ -106,8 +108,8 @@ async fn confirmed(leader: &Leader) {
     }
 }
 
-/// Leads for one term, after `predecessor` if that is known. Returns when the ledger is closed.
-async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>) {
+/// Leads for one term, after `predecessor` if that is known, whose member may have a standby. Returns when the ledger is closed.
+async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>, has_standby: bool) {
     confirmed(leader).await;
     let mut term = Term::new(leader, term);
     let (now, heard) = (leader.state.now(), leader.ledger().leader_heard());
@@ -116,7 +118,7 @@ async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>) {
             let predecessor = predecessor.and_then(|node| state.member_at(node));
             let predecessor = predecessor.map(|(name, _)| Predecessor {
                 name,
-                has_standby: leader.knew_standby(name),
+                has_standby,
                 heard: heard.and_then(|at| now.checked_sub(at.elapsed())),
             });
             lessor.lead(now, state, predecessor);
@@ -148,3 +150,6 @@ async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

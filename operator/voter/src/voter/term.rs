@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use hanse_core::{
     command::{Command, Lane, PlacementChange, SignedCommand},
-    id::{Epoch, FederationId, MemberName},
+    id::{Epoch, FederationId, MemberName, NodeId},
     lease::Lessor,
     level::Level,
     schedule::{Observer, ObserverInput, Planner, Proposed, SoftState},
@@ -40,8 +40,12 @@ impl Leader {
         &self.state.ledger
     }
 
-    /// Whether another operator of `member` stood by when the leader before was last heard.
-    pub(super) fn knew_standby(&self, member: &MemberName) -> bool {
+    /// Whether the own member's newest slice lists a standby operator of the member that votes as `node`.
+    pub(super) fn knew_standby(&self, node: NodeId) -> bool {
+        let state = self.ledger().state();
+        let Some((member, _)) = state.member_at(node) else {
+            return false;
+        };
         let slice = self.slice.borrow();
         slice
             .as_ref()
@@ -108,9 +112,15 @@ impl<'a> Term<'a> {
         self.fence().await?;
         self.settle().await?;
         self.raise().await?;
+        // Members are about to report what they run and can still run, and a plan without their reports would overfill them. This is read
+        // before the suspects, because the heartbeat that ends the wait can also end a suspicion. That heartbeat starts another pass.
+        let now = self.leader.state.now();
+        let is_early = self.leader.state.lessor(|lessor| lessor.is_early(now));
         self.suspect().await;
         self.note_voters();
-        self.plan().await?;
+        if !is_early {
+            self.plan().await?;
+        }
         self.tick().await
     }
 
@@ -273,14 +283,7 @@ impl<'a> Term<'a> {
 
     async fn plan(&mut self) -> Result<(), ProposeError> {
         let now = self.leader.state.now();
-        // Members are about to report what they run and can still run. A plan without that would place more on those that are full.
-        let (early, unheard) = self
-            .leader
-            .state
-            .lessor(|lessor| (lessor.is_early(now), lessor.unheard()));
-        if early {
-            return Ok(());
-        }
+        let unheard = self.leader.state.lessor(|lessor| lessor.unheard());
         let (state, standing) = (self.leader.ledger().state(), self.leader.state.standing());
         let capacities = self.leader.state.capacities();
         let reports = &standing.reports;

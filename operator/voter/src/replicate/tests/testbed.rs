@@ -49,7 +49,7 @@ pub(super) const FEDERATION: FederationId = FederationId([7; 16]);
 pub(super) const NOW_MS: i64 = 1_700_000_000_000;
 
 /// The longest wait in a test.
-pub(super) const PATIENCE: Duration = Duration::from_mins(1);
+pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Who listens at an address, until that is closed.
 #[derive(Clone)]
@@ -60,7 +60,7 @@ struct Door {
 
 /// The network: the door at each address.
 #[derive(Clone, Default)]
-pub(super) struct Pipes(Arc<Mutex<BTreeMap<String, Door>>>);
+pub(crate) struct Pipes(Arc<Mutex<BTreeMap<String, Door>>>);
 
 impl Pipes {
     /// Ends every connection to `address`, and accepts no other.
@@ -154,9 +154,9 @@ fn caller(extensions: &Extensions) -> Result<PublicKey, Status> {
 }
 
 /// One member's voter.
-pub(super) struct Voter {
+pub(crate) struct Voter {
     pub(super) key: PrivateKey,
-    pub(super) ledger: Ledger,
+    pub(crate) ledger: Ledger,
     pub(super) directory: TempDir,
     address: String,
     pipes: Pipes,
@@ -168,7 +168,7 @@ pub(super) fn key(number: u8) -> PrivateKey {
     PrivateKey::from_seed(&[number; 32])
 }
 
-pub(super) fn newcomer(number: u8) -> Newcomer {
+pub(crate) fn newcomer(number: u8) -> Newcomer {
     Newcomer {
         name: format!("member-{number}").parse().unwrap(),
         owner: format!("owner-{number}").parse().unwrap(),
@@ -323,18 +323,18 @@ impl Voter {
     }
 
     /// The next command of this member, signed.
-    pub(super) fn sign(&self, command: &Command) -> SignedCommand {
+    pub(crate) fn sign(&self, command: &Command) -> SignedCommand {
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed) + 1;
         SignedCommand::sign(&FEDERATION, &self.key, sequence, command)
     }
 
     /// Proposes a command of this member, here; returns the index of its entry.
-    pub(super) async fn asks(&self, command: Command) -> u64 {
+    pub(crate) async fn asks(&self, command: Command) -> u64 {
         let signed = self.sign(&command);
         accepted(self.ledger.propose(signed).await.unwrap())
     }
 
-    pub(super) async fn leads(&self) -> Leadership {
+    pub(crate) async fn leads(&self) -> Leadership {
         until(self.ledger.leadership(), |leadership| leadership.is_self).await
     }
 
@@ -363,7 +363,7 @@ impl Voter {
     }
 
     /// Stops without a handover, and returns what is on the disk.
-    pub(super) async fn killed(self) -> TempDir {
+    pub(crate) async fn killed(self) -> TempDir {
         self.pipes.close(&self.address);
         self.tasks.iter().for_each(JoinHandle::abort);
         self.ledger.close().await.unwrap();
@@ -379,7 +379,7 @@ impl Voter {
     }
 }
 
-pub(super) async fn until<T: Clone>(
+pub(crate) async fn until<T: Clone>(
     mut receiver: watch::Receiver<T>,
     holds: impl FnMut(&T) -> bool,
 ) -> T {
@@ -391,7 +391,7 @@ pub(super) async fn until<T: Clone>(
         .clone()
 }
 
-pub(super) fn accepted(outcome: Outcome) -> u64 {
+pub(crate) fn accepted(outcome: Outcome) -> u64 {
     match outcome {
         Outcome::Accepted { index } => index,
         Outcome::Rejected { rejection } => panic!("{rejection}"),
@@ -416,7 +416,7 @@ pub(super) async fn three(pipes: &Pipes) -> [Voter; 3] {
     three_at(pipes, Level::FIRST).await
 }
 
-pub(super) async fn three_at(pipes: &Pipes, level: Level) -> [Voter; 3] {
+pub(crate) async fn three_at(pipes: &Pipes, level: Level) -> [Voter; 3] {
     let founder = Voter::found_at(pipes, level).await;
     let second = founder.welcome(2).await;
     let third = founder.welcome(3).await;
