@@ -43,7 +43,7 @@ impl Authority {
         fs::set_permissions(solver, fs::Permissions::from_mode(0o755))?;
         let pebble = Command::new("pebble")
             .args(["-config=pebble.json", &format!("-dnsserver={}", server.0)])
-            .envs([("PEBBLE_VA_NOSLEEP", "1"), ("PEBBLE_AUTHZREUSE", "0")])
+            .env("PEBBLE_VA_NOSLEEP", "1")
             .current_dir(directory.path())
             .stdout(Stdio::null())
             .kill_on_drop(true)
@@ -73,10 +73,12 @@ impl Authority {
             )
         });
         let operator = fleet.operator_of(member)?.admin_address();
+        // A new ACME account has no authorization to reuse. Even with `PEBBLE_AUTHZREUSE=0`, Pebble skips one challenge in a hundred.
+        let storage = tempfile::tempdir_in(directory)?;
         let output = Command::new("lego")
             .arg(format!("--server=https://127.0.0.1:{}/dir", self.port))
             .arg(format!("--dns.resolvers={}", self.server.0))
-            .arg(format!("--path={member}"))
+            .arg(format!("--path={}", storage.path().display()))
             .args(names.iter().map(|name| format!("--domains={name}")))
             .args([
                 "--accept-tos",
