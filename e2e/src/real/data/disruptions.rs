@@ -1,12 +1,18 @@
 //! Everyday events that hit Hanse in one member and leave the applications alone. Each event ends with its repair.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use futures::future::try_join_all;
 
 use super::{Drill, HOME, MEMBERS};
+use crate::condition::await_condition;
 
 pub(super) const VOTER: &str = "statefulset/hanse";
 const OPERATORS: &str = "statefulset/hanse deployment/hanse-standby";
+
+/// The API server of a cluster that has just booted can time out for three minutes while all clusters share two cores.
+const RETRIED_FOR: Duration = Duration::from_mins(4);
 
 /// An event, with its length in seconds.
 #[derive(Clone, Copy, Debug)]
@@ -70,7 +76,16 @@ impl Drill {
     async fn for_each_single(&self, verb: &str) -> Result<()> {
         let singles = r#"kubectl -n shop get fwl -o jsonpath='{.items[?(@.spec.placement.mode=="Single")].metadata.name}'"#;
         let script = format!("{singles} | xargs -n1 -P4 kubectl hanse {verb} -n shop");
-        self.shell(HOME, &script).await.map(drop)
+        self.retry(HOME, &script).await
+    }
+
+    /// Repeats `command` until it succeeds. A command needs a quorum, and its member's operator and API server, which the previous fault
+    /// may have taken.
+    pub(super) async fn retry(&self, member: &str, command: &str) -> Result<()> {
+        let done = await_condition(command, RETRIED_FOR, async || {
+            self.shell(member, command).await.map(drop)
+        });
+        Ok(done.await?)
     }
 
     pub(super) async fn scale_down(&self, member: &str, objects: &str, seconds: u64) -> Result<()> {

@@ -129,14 +129,6 @@ impl Drill {
         }
     }
 
-    /// A command needs a quorum and its member's operator, which the previous fault may have taken.
-    async fn retry(&self, member: &str, command: &str) -> Result<()> {
-        let done = await_condition(command, SURVIVES_WITHIN, async || {
-            self.shell(member, command).await.map(drop)
-        });
-        Ok(done.await?)
-    }
-
     /// Waits until all clients write without `lost`. Only a shop that was SAFE has to get there.
     async fn outlive(&mut self, lost: &str, was_safe: bool) -> Result<()> {
         let since_ms = writes::now_ms()? + LEASE_OVER_MS;
