@@ -12,8 +12,11 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -21,6 +24,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/google/uuid"
 	"github.com/spf13/pflag"
 	nodefast "sigs.k8s.io/kwok/kustomize/stage/node/fast"
 	nodelease "sigs.k8s.io/kwok/kustomize/stage/node/heartbeat-with-lease"
@@ -71,10 +75,20 @@ func kwok() {
 	}
 	command := kwokcmd.NewCommand(ctx)
 	command.PersistentFlags().AddFlagSet(early)
+	keepIdentity()
 	if err := command.ExecuteContext(ctx); err != nil {
 		logger.Error("kwok ends", err)
 		os.Exit(1)
 	}
+}
+
+// keepIdentity gives every kwok process the same identity, so that a restarted kwok still holds its node leases.
+//
+// After kwok has taken over a lease, it lists that node's pods once, and skips them if its cache of leases still names
+// the old holder. These pods stay Pending forever. No flag sets the identity, which contains the first UUID of the process.
+func keepIdentity() {
+	var fixed uuid.UUID
+	uuid.SetRand(io.MultiReader(bytes.NewReader(fixed[:]), rand.Reader))
 }
 
 // stages returns the state changes of a fake node and its pods. kwok has only those that its configuration lists.

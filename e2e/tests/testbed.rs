@@ -64,6 +64,7 @@ async fn two_clusters_run_pods_and_keep_their_data_when_they_are_killed_and_rest
             &["create", "configmap", "kept", "--from-literal=by=etcd"],
         )
         .await?;
+    let holders = node_lease_holders(&fleet).await?;
     fleet.kill("lubeck").await?;
     let kept: Api<ConfigMap> = Api::default_namespaced(fleet.client("lubeck")?);
     ensure!(
@@ -82,6 +83,7 @@ async fn two_clusters_run_pods_and_keep_their_data_when_they_are_killed_and_rest
         web_is_ready(client.clone()).await
     })
     .await?;
+    new_pods_start_without_a_handover_of_node_leases(&fleet, &holders).await?;
 
     a_paused_api_server_accepts_connections_and_does_not_answer(&mut fleet).await?;
     an_api_server_is_reached_through_its_link_unless_that_refuses(&mut fleet).await?;
@@ -95,6 +97,26 @@ async fn two_clusters_run_pods_and_keep_their_data_when_they_are_killed_and_rest
     })
     .await?;
     fleet.end().await
+}
+
+async fn node_lease_holders(fleet: &Fleet) -> Result<String> {
+    let holders = "--output=jsonpath={.items[*].spec.holderIdentity}";
+    let get = ["get", "leases", "--namespace=kube-node-lease", holders];
+    fleet.kubectl("lubeck", &get).await
+}
+
+/// A pod that is scheduled during a handover can stay `Pending` forever.
+async fn new_pods_start_without_a_handover_of_node_leases(
+    fleet: &Fleet,
+    holders: &str,
+) -> Result<()> {
+    let restart = ["rollout", "restart", "deployment/web"];
+    fleet.kubectl("lubeck", &restart).await?;
+    let status = ["rollout", "status", "deployment/web", "--timeout=60s"];
+    fleet.kubectl("lubeck", &status).await?;
+    assert_eq!(holders.split_whitespace().count(), 3);
+    assert_eq!(node_lease_holders(fleet).await?, holders);
+    Ok(())
 }
 
 async fn a_paused_api_server_accepts_connections_and_does_not_answer(

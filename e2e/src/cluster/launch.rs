@@ -228,8 +228,8 @@ impl Cluster {
     }
 }
 
-/// A node lease of four seconds, because a restarted kwok waits until the old lease has ended. What it calls debugging is `kubectl exec`; there
-/// is none before [`Cluster::allow_exec`].
+/// A node lease lasts four seconds, because a restarted kwok can wait a quarter of that time before it starts pods. The debugging handlers
+/// serve `kubectl exec`, which runs no program before [`Cluster::allow_exec`].
 const KWOK_OPTIONS: &str = "
 apiVersion: config.kwok.x-k8s.io/v1alpha1
 kind: KwokConfiguration
