@@ -3,11 +3,18 @@
 use std::{net::IpAddr, path::PathBuf, time::Duration};
 
 use clap::Args;
-use http::Uri;
+use http::{Request, Response, StatusCode, Uri};
 use hyper_util::client::proxy::matcher::Matcher;
 use kube::{
     Client, Config,
+    client::{Body, ClientBuilder, retry::RetryPolicy},
     config::{KubeConfigOptions, Kubeconfig, KubeconfigError},
+};
+use tokio::time::Sleep;
+use tower::{
+    BoxError,
+    buffer::BufferLayer,
+    retry::{Policy, RetryLayer},
 };
 
 use crate::{failure::Failure, output::Color};
@@ -15,6 +22,12 @@ use crate::{failure::Failure, output::Color};
 /// A TCP connection across the world takes 0.3 s. Without this limit a firewall that drops packets delays the answer by
 /// 30 s.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The API server usually asks for a pause of one second, so the retries end within the timeout of a call.
+const RETRIES: u32 = 5;
+
+/// A retry needs a service that can be cloned, which is a queue of so many requests. Further requests wait.
+const QUEUED_REQUESTS: usize = 1024;
 
 /// Connection and output options.
 #[derive(Debug, Args)]
@@ -34,16 +47,50 @@ pub(crate) struct Connection {
     pub(crate) color: Color,
 }
 
-/// A client that does not retry: the user can run the command again.
+/// A client that retries only after a 429. After any other failure, the user can run the command again.
 pub(crate) async fn client(connection: &Connection) -> Result<Client, Failure> {
     let mut config = config(connection).await?;
-    config.connect_timeout = Some(CONNECT_TIMEOUT);
-    config.default_retry = false;
     config.proxy_url = match written_proxy(connection) {
         Some(written) => written.parse().ok(),
         None => proxy_for(&config.cluster_url, |name| std::env::var(name).ok()),
     };
-    Client::try_from(config).map_err(|source| Failure::BuildClient { source })
+    build(config).map_err(|source| Failure::BuildClient { source })
+}
+
+fn build(mut config: Config) -> Result<Client, kube::Error> {
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    config.default_retry = false;
+    let (shortest, longest) = (Duration::from_millis(50), Duration::from_secs(1));
+    let backoff = RetryPolicy::new(shortest, longest, RETRIES, true)
+        .map_err(|invalid| kube::Error::Service(invalid.into()))?;
+    Ok(ClientBuilder::try_from(config)?
+        .with_layer(&BufferLayer::new(QUEUED_REQUESTS))
+        .with_layer(&RetryLayer::new(RetryThrottled(backoff)))
+        .build())
+}
+
+/// Repeats a request after a 429 and its `Retry-After`, as kubectl does. A restarted API server answers 429 until its watch cache is
+/// filled. kube's own policy also repeats a request after a 504, when the API server may have executed it.
+#[derive(Clone)]
+struct RetryThrottled(RetryPolicy);
+
+impl<B> Policy<Request<Body>, Response<B>, BoxError> for RetryThrottled {
+    type Future = Sleep;
+
+    fn retry(
+        &mut self,
+        request: &mut Request<Body>,
+        result: &mut Result<Response<B>, BoxError>,
+    ) -> Option<Sleep> {
+        if result.as_ref().ok()?.status() != StatusCode::TOO_MANY_REQUESTS {
+            return None;
+        }
+        self.0.retry(request, result)
+    }
+
+    fn clone_request(&mut self, request: &Request<Body>) -> Option<Request<Body>> {
+        Policy::<_, Response<B>, BoxError>::clone_request(&mut self.0, request)
+    }
 }
 
 async fn config(connection: &Connection) -> Result<Config, Failure> {
@@ -117,7 +164,43 @@ fn proxy_for(server: &Uri, variable: impl Fn(&str) -> Option<String>) -> Option<
 
 #[cfg(test)]
 mod tests {
+    use std::sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    };
+
+    use axum::Router;
+    use http::header::RETRY_AFTER;
+    use tokio::net::TcpListener;
+
     use super::*;
+
+    /// Sends one request to an API server that first answers `failures` times with `status`. Returns whether the call succeeded, and
+    /// the number of requests that arrived.
+    async fn call(status: StatusCode, failures: usize) -> (bool, usize) {
+        let requests = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&requests);
+        let answer = async move || {
+            let fails = counter.fetch_add(1, Ordering::SeqCst) < failures;
+            let status = if fails { status } else { StatusCode::OK };
+            (status, [(RETRY_AFTER, "0")], "{}")
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(axum::serve(listener, Router::new().fallback(answer)).into_future());
+
+        let config = Config::new(format!("http://{address}").parse().unwrap());
+        let request = Request::post("/").body(b"{}".to_vec()).unwrap();
+        let answered = build(config).unwrap().request_text(request).await;
+        (answered.is_ok(), requests.load(Ordering::SeqCst))
+    }
+
+    #[tokio::test]
+    async fn only_a_429_is_retried_and_at_most_five_times() {
+        assert_eq!(call(StatusCode::TOO_MANY_REQUESTS, 2).await, (true, 3));
+        assert_eq!(call(StatusCode::TOO_MANY_REQUESTS, 9).await, (false, 6));
+        assert_eq!(call(StatusCode::GATEWAY_TIMEOUT, 1).await, (false, 1));
+    }
 
     #[test]
     fn a_proxy_is_used_as_kubectl_uses_it() {
