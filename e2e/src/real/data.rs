@@ -4,6 +4,7 @@
 //! primaries alternate between bergen and riga, so that the owner's cluster stays up and shows the status.
 
 pub mod accidents;
+pub mod admin;
 pub mod blog;
 mod disruptions;
 pub mod gray;

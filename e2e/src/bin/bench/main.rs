@@ -10,12 +10,14 @@
 //! | [`traffic`] | the outage that a client sees on real pods, and DNS [`queries`] a second |
 //! | [`data`] | the outage and the loss of a database and a volume on real pods, and copies beside rsync and restic |
 //! | [`harm`] | the downtime that everyday events cost protected applications, beside a plain application |
+//! | [`admin`] | whether the mistakes of a random administrator cost data or service |
 //! | [`rollout`] | the requests and writes that bad edits cost on real pods |
 //! | [`planner`] | plans alone, in memory |
 //! | [`ledger`] | decisions alone, with real disks, beside etcd |
 //!
 //! [`path`] is what `propagate` and `scale` have in common, [`usage`] what a process uses.
 
+mod admin;
 mod bulk;
 mod crowded;
 mod data;
@@ -66,6 +68,8 @@ enum Bench {
     Rollout(rollout::Arguments),
     /// The downtime of protected applications beside a plain application. Needs root, containerd and postgresql-15.
     Harm(harm::Arguments),
+    /// A random administrator on small Helm releases. Needs root, containerd and busybox.
+    Admin(admin::Arguments),
     /// What a plan costs.
     Planner(planner::Arguments),
     /// What a decision costs.
@@ -84,6 +88,7 @@ async fn main() -> Result<()> {
         Bench::Data(arguments) => data::run(arguments).await,
         Bench::Rollout(arguments) => rollout::run(arguments).await,
         Bench::Harm(arguments) => harm::run(arguments).await,
+        Bench::Admin(arguments) => admin::run(arguments).await,
         Bench::Planner(arguments) => planner::run(&arguments),
         Bench::Ledger(arguments) => ledger::run(arguments).await,
     }

@@ -40,7 +40,8 @@ pub async fn run(commit: &str) -> Result<Outcomes> {
     let has_data = release.sources.join(example_of(FILES)).is_file();
     let stores: &[Store] = if has_data { &[FILES, ORDERS] } else { &[] };
     let fleet = setup::boot(&format!("release-{commit}"), stores).await?;
-    federate(&fleet, &release, if has_data { DATA_VALUES } else { "" }).await?;
+    let values = if has_data { DATA_VALUES } else { "" };
+    federate(&fleet, &release, install::OWNERS, values).await?;
     let mut drill = Drill::new(fleet, stores, Clients::InPods);
     if has_data {
         Box::pin(drill.run_the_examples_of(&release)).await?;
@@ -80,12 +81,17 @@ fn example_of(store: Store) -> &'static str {
 }
 
 /// Installs the release in each cluster, with values that each release has, and applies its example of a `HostingPolicy`.
-async fn federate(fleet: &RealFleet, release: &Release, values: &str) -> Result<()> {
+pub(super) async fn federate(
+    fleet: &RealFleet,
+    release: &Release,
+    owners: [&str; 3],
+    values: &str,
+) -> Result<()> {
     let operator = release.binaries.operator();
     let image = fleet.packages.write_released_image(operator).await?;
     let (chart, cli) = (release.chart(), release.binaries.cli().display());
     let policy = fs::read_to_string(release.sources.join("examples/hosting-policy.yaml"))?;
-    for (machine, owner) in fleet.machines.iter().zip(install::OWNERS) {
+    for (machine, owner) in fleet.machines.iter().zip(owners) {
         machine.import_image(&image).await?;
         let (name, address) = (machine.name(), machine.socket(7443));
         let mut entry = "--set federation.found=true";

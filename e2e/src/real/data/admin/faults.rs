@@ -1,0 +1,207 @@
+//! The faults. Each begins while all releases are protected, hits all of them, and ends with its repair.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use rand::{RngExt as _, rngs::StdRng};
+use serde_json::Value;
+
+use super::{
+    Administrator,
+    cluster::OWN_FOLLOWER,
+    release::{Release, ready_pods},
+    rules::FAILOVER_WITHIN,
+};
+use crate::{
+    condition::{SOON, await_condition},
+    real::{
+        RealFleet,
+        data::{HOME, MEMBERS, writes::now_ms},
+    },
+};
+
+/// Longer than the wait for a primary without fences.
+const ABSENCE: Duration = Duration::from_secs(80);
+
+const OPERATORS: &str = "kubectl -n hanse-system scale statefulset/hanse deployment/hanse-standby";
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Fault {
+    PowerLoss(&'static str),
+    AbsentOperators,
+    /// The first cluster loses power after an upgrade of each release, and returns with its etcd from before the upgrades.
+    RestoredSource,
+}
+
+impl Fault {
+    pub(super) fn draw(random: &mut StdRng) -> Self {
+        match random.random_range(0..6) {
+            0 | 1 => Self::PowerLoss(HOME),
+            2 => Self::PowerLoss(MEMBERS[random.random_range(1..MEMBERS.len())]),
+            3 => Self::AbsentOperators,
+            _ => Self::RestoredSource,
+        }
+    }
+}
+
+impl Administrator {
+    pub(super) async fn endure(&mut self, fault: Fault) -> Result<()> {
+        match fault {
+            Fault::PowerLoss(member) => {
+                self.lose_power(member).await?;
+                self.return_power(member).await?;
+            }
+            Fault::AbsentOperators => self.remove_operators().await?,
+            Fault::RestoredSource => self.restore_source().await?,
+        }
+        self.on_each(async |release, fleet| release.judge(fleet).await)
+            .await?;
+        for release in &mut self.releases {
+            release.may_overlap = false;
+        }
+        Ok(())
+    }
+
+    fn announce(&mut self, text: &str) {
+        for release in &mut self.releases {
+            release.remark(text);
+        }
+    }
+
+    async fn lose_power(&mut self, member: &'static str) -> Result<()> {
+        self.on_each(async |release, fleet| release.write(fleet).await)
+            .await?;
+        let mut hit = Vec::new();
+        for release in &mut self.releases {
+            release.may_overlap = !release.shape.is_fenced;
+            if release.primary(&self.fleet).await? == member {
+                hit.push(release.name.clone());
+            }
+        }
+        self.announce(&format!("{member} loses power"));
+        let since_ms = now_ms()?;
+        self.fleet.power_off(member).await?;
+        self.on_each(async |release, fleet| {
+            if hit.contains(&release.name) {
+                let survived = release.check_failover(fleet, member, since_ms).await;
+                survived.context("Truth")?;
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    async fn return_power(&mut self, member: &str) -> Result<()> {
+        self.announce(&format!("{member} returns"));
+        self.fleet.power_on(member).await?;
+        self.await_check(member).await
+    }
+
+    async fn await_check(&self, member: &str) -> Result<()> {
+        let machine = self.fleet.machine(member)?;
+        await_condition(format!("Hanse works in {member}"), SOON, async || {
+            machine.shell("kubectl hanse check").await
+        })
+        .await?;
+        Ok(())
+    }
+
+    /// Fenced applications stop meanwhile, so only the rule that a `Single` never runs twice is judged.
+    async fn remove_operators(&mut self) -> Result<()> {
+        let seconds = ABSENCE.as_secs();
+        let script = format!("{OPERATORS} --replicas=0; sleep {seconds}; {OPERATORS} --replicas=1");
+        self.announce(&format!("in {HOME}: {script}"));
+        let since_ms = now_ms()?;
+        self.fleet.machine(HOME)?.shell(&script).await?;
+        self.await_check(HOME).await?;
+        self.on_each(async |release, fleet| release.note_losses(fleet, HOME, since_ms).await)
+            .await
+    }
+
+    async fn restore_source(&mut self) -> Result<()> {
+        let disk = self.fleet.machine(HOME)?.directory().display().to_string();
+        self.announce(&format!("the etcd of {HOME} is backed up"));
+        let backup = format!(
+            "cd '{disk}'; rm -rf backup; pkill -STOP -f 'etcd --data-di[r]'; cp -r etcd backup; pkill -CONT -f 'etcd --data-di[r]'"
+        );
+        let home = self.fleet.machine(HOME)?;
+        home.on_node(&["sh", "-ec", &backup]).await?;
+        let values_of = |release: &Release| (release.name.clone(), release.values());
+        let before: Vec<_> = self.releases.iter().map(values_of).collect();
+        self.on_each(async |release, fleet| {
+            release.upgrade(fleet).await?;
+            release.judge(fleet).await
+        })
+        .await?;
+        self.lose_power(HOME).await?;
+        let restore = format!("cd '{disk}'; rm -r etcd; mv backup etcd");
+        self.fleet.machine(OWN_FOLLOWER)?.shell(&restore).await?;
+        self.announce(&format!("the etcd of {HOME} is restored"));
+        self.return_power(HOME).await?;
+        self.on_each(async |release, fleet| {
+            release.repair_control(fleet).await?;
+            if release.source != HOME || before.contains(&values_of(release)) {
+                return Ok(());
+            }
+            let noticed = await_condition("the status shows the older source", SOON, async || {
+                ensure!(release.is_uncaptured(fleet).await?, "it does not");
+                Ok(())
+            });
+            noticed.await.context("Truth")
+        })
+        .await
+    }
+}
+
+impl Release {
+    /// The application comes up in its other member with its data, unless it is pinned.
+    async fn check_failover(&mut self, fleet: &RealFleet, lost: &str, since_ms: u64) -> Result<()> {
+        let member = self.other_than(lost);
+        let namespace = self.namespace_in(member);
+        let survivor = if lost == HOME { OWN_FOLLOWER } else { HOME };
+        if self.is_pinned {
+            await_condition("the status names the pin", FAILOVER_WITHIN, async || {
+                let status = &self.workload_in(fleet, survivor).await?["status"];
+                let conditions = status["conditions"].to_string();
+                ensure!(conditions.contains("it is pinned"), "{conditions}");
+                Ok(())
+            })
+            .await?;
+            let pods = ready_pods(fleet, member, &namespace).await?;
+            ensure!(pods.is_empty(), "a pinned application has failed over");
+            return Ok(());
+        }
+        let servers = await_condition("it fails over", FAILOVER_WITHIN, async || {
+            let status = &self.workload_in(fleet, survivor).await?["status"];
+            ensure!(
+                !self.shape.has_data() || status["data"]["primary"] == member,
+                "{}",
+                status["conditions"]
+            );
+            self.all_servers(fleet, member, &namespace).await
+        })
+        .await?;
+        self.note_losses(fleet, survivor, since_ms).await?;
+        self.check_data(&servers, &self.written.clone())
+    }
+
+    /// Gives up the writes that `member` reports as lost in the outages since `since_ms`.
+    async fn note_losses(&mut self, fleet: &RealFleet, member: &str, since_ms: u64) -> Result<()> {
+        let machine = fleet.machine(member)?;
+        let outages = await_condition("the outages are listed", SOON, async || {
+            machine.shell("kubectl hanse outages -o json").await
+        });
+        let outages: Vec<Value> = serde_json::from_str(&outages.await?)?;
+        let recent = outages
+            .iter()
+            .filter(|outage| outage["timeMs"].as_u64() >= Some(since_ms));
+        let workload = format!("amber/{0}/{0}", self.name);
+        let losses = recent
+            .filter_map(|outage| outage["data"].as_array())
+            .flatten();
+        for loss in losses.filter(|loss| loss["workload"] == workload) {
+            self.give_up_after(loss["afterMs"].as_u64().context("no time of the loss")?);
+        }
+        Ok(())
+    }
+}
