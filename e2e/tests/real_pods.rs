@@ -47,6 +47,19 @@ async fn the_shop_keeps_its_writes_through_a_drain_and_a_power_loss() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and BusyBox: `.ci/run admin` runs it"]
+async fn no_release_breaks_a_rule_under_a_random_administrator() -> Result<()> {
+    let plan = data::admin::Plan {
+        seed: 1,
+        steps: 30,
+        commit: None,
+    };
+    let failures = Box::pin(data::admin::run(plan)).await?.failures;
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and containerd: `.ci/run outages` runs it"]
 async fn an_application_survives_upgrades_and_the_loss_of_a_cluster() -> Result<()> {
     if let Some(obstacle) = real::obstacle() {
