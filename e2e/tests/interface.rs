@@ -13,7 +13,7 @@ type Interface = BTreeSet<String>;
 #[tokio::test]
 async fn everything_that_a_release_offered_is_still_offered() -> Result<()> {
     let today = interface_of(&Release::current().await?)?;
-    for commit in ["e9f10fb", "85c7827", "0c3f3fe", "500bd83"] {
+    for commit in ["e9f10fb", "85c7827", "0c3f3fe", "500bd83", "3a0b1f30"] {
         let text = fs::read_to_string(
             workspace::root().join(format!("e2e/releases/{commit}/interface.txt")),
         )?;

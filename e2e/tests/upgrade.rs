@@ -49,12 +49,33 @@ async fn members_of_500bd83_are_upgraded_one_at_a_time_with_a_source_and_a_datab
     let brief = json!({"spec": {"rollout": {"soak": "1s"}}});
     fleet.patch_workload(HOME, &WEB, &brief).await?;
     run_a_source(&mut fleet).await?;
-    run_a_database_with_a_quorum(&fleet).await?;
+    run_a_database_with_a_quorum(&fleet, "500bd83").await?;
     meter_the_guests(&fleet).await?;
     if env::var_os("RECORD_FIXTURES").is_some() {
         return record(fleet, "500bd83").await;
     }
     upgrade_with_data(fleet, &["files", "login", "wiki", "orders"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run upgrades` runs it"]
+async fn members_of_3a0b1f30_are_upgraded_one_at_a_time_with_fences_a_pin_and_a_takeover()
+-> Result<()> {
+    let mut fleet = federation_with_data("3a0b1f30").await?;
+    let brief = json!({"spec": {"rollout": {"soak": "1s"}}});
+    fleet.patch_workload(HOME, &WEB, &brief).await?;
+    serve_the_webhook(&mut fleet, "3a0b1f30").await?;
+    run_a_fenced_source(&mut fleet).await?;
+    run_a_source(&mut fleet).await?;
+    take_the_source_over(&fleet).await?;
+    run_with_a_pin(&fleet).await?;
+    run_a_database_with_a_quorum(&fleet, "3a0b1f30").await?;
+    meter_the_guests(&fleet).await?;
+    if env::var_os("RECORD_FIXTURES").is_some() {
+        return record(fleet, "3a0b1f30").await;
+    }
+    let workloads = ["files", "login", "wiki", "orders", "queue", "till"];
+    upgrade_with_data(fleet, &workloads).await
 }
 
 async fn federation_with_data(commit: &str) -> Result<Fleet> {
@@ -103,11 +124,81 @@ async fn run_a_source(fleet: &mut Fleet) -> Result<()> {
     fleet.await_ready(HOME, "wiki", "shop").await
 }
 
+/// Installs the release's hold and webhook in the home. The operator is no pod here, so the webhook's Service names this machine.
+async fn serve_the_webhook(fleet: &mut Fleet, commit: &str) -> Result<()> {
+    let chart = Release::of_commit(commit).await?.chart();
+    let template = [
+        "template",
+        "hanse",
+        &chart,
+        "--namespace=hanse-system",
+        "--set=member.name=any,member.owner=any,federation.found=true,rbac.sources=true",
+        "--show-only=templates/hold.yaml",
+        "--show-only=templates/webhook.yaml",
+    ];
+    let objects = fleet.cluster(HOME)?.helm(&template).await?;
+    fleet
+        .apply_yaml(HOME, &objects.replace("port: 443", "port: 7449"))
+        .await?;
+    let service =
+        "-n hanse-system create service externalname hanse-fence --external-name=localhost";
+    kubectl(fleet, HOME, service).await?;
+    let name = "get mutatingwebhookconfigurations -o jsonpath={.items[0].metadata.name}";
+    let flag = format!("--admission-webhook={}", kubectl(fleet, HOME, name).await?);
+    fleet.operator(HOME)?.restart_with(&flag).await?;
+    fleet.await_admission(HOME, HOME).await
+}
+
+/// Runs the Helm release `queue`, which has two sets of volumes, and waits until both of its pods have fences.
+async fn run_a_fenced_source(fleet: &mut Fleet) -> Result<()> {
+    add_volumes(fleet, &["set-0", "set-1", "store-0", "store-1"]).await?;
+    kubectl(fleet, HOME, "label namespace shop hanse.dev/source=allowed").await?;
+    let chart = workspace::root().join("e2e/tests/upgrade/queue");
+    let chart = chart.to_string_lossy();
+    let install = ["install", "queue", &chart, "--namespace=shop", "--wait"];
+    fleet.cluster(HOME)?.helm(&install).await?;
+    let federate = "federate queue -n shop --helm-release=queue --restart";
+    let federate: Vec<_> = federate.split(' ').collect();
+    let workload = fleet.hanse(HOME, &federate).await?;
+    fleet.apply_yaml(HOME, &workload).await?;
+    await_condition("both pods have a fence", SOON, async || {
+        let get = "-n shop get pods -l app=queue -o jsonpath={.items[*].spec..name}";
+        let names = kubectl(fleet, HOME, get).await?;
+        let fences = names.split(' ').filter(|name| *name == "hanse-fence");
+        ensure!(fences.count() == 2, "{names}");
+        Ok(())
+    })
+    .await?;
+    fleet.await_ready(HOME, "queue", "shop").await
+}
+
+/// Makes the standby of `wiki` its source.
+async fn take_the_source_over(fleet: &Fleet) -> Result<()> {
+    let label = "label namespace shop hanse.dev/source=allowed";
+    kubectl(fleet, "bergen", label).await?;
+    let standbys = "{.status.standbys[*].member}";
+    fleet
+        .await_value("bergen", "fwl/wiki", "shop", standbys, "bergen")
+        .await?;
+    let take_over = ["federate", "wiki", "-n", "shop", "--take-over"];
+    fleet.hanse("bergen", &take_over).await?;
+    fleet.await_ready("bergen", "wiki", "shop").await
+}
+
+/// The `Single` has no fence, because no fence of a simulated pod would confirm the pin.
+async fn run_with_a_pin(fleet: &Fleet) -> Result<()> {
+    let placement = "{mode: Single, require: {matchLabels: {hanse.dev/member: lubeck}}}";
+    let till = yaml::workload("till", "shop", placement, &[&yaml::deployment("till", 1)]);
+    fleet.apply_yaml(HOME, &till).await?;
+    fleet.await_ready(HOME, "till", "shop").await?;
+    fleet.hanse(HOME, &["pin", "shop/till"]).await.map(drop)
+}
+
 /// No operator of `CloudNativePG` runs, so the story writes the status of the `Cluster`. The workload `files` gets `data.keep`.
-async fn run_a_database_with_a_quorum(fleet: &Fleet) -> Result<()> {
+async fn run_a_database_with_a_quorum(fleet: &Fleet, commit: &str) -> Result<()> {
     let definition = yaml::foreign_definition("postgresql.cnpg.io", "Cluster");
     fleet.apply_yaml(HOME, &definition).await?;
-    let release = Release::of_commit("500bd83").await?;
+    let release = Release::of_commit(commit).await?;
     let example = fs::read_to_string(release.sources.join("examples/data-postgresql.yaml"))?;
     fleet
         .apply_yaml(HOME, &example.replace("maxLoss: 30s", "commit: Quorum"))
@@ -206,15 +297,21 @@ async fn upgrade_with_data(mut fleet: Fleet, workloads: &[&str]) -> Result<()> {
     fleet.end().await
 }
 
-/// Runs the release's example of `spec.data` in the home. Simulated nodes run no gateway, so it has no follower.
-async fn run_with_data(fleet: &Fleet, commit: &str) -> Result<()> {
-    for name in ["first", "second"] {
+/// The home has no provisioner.
+async fn add_volumes(fleet: &Fleet, names: &[&str]) -> Result<()> {
+    for name in names {
         let volume = format!(
             "{{apiVersion: v1, kind: PersistentVolume, metadata: {{name: {name}}}, spec: {{accessModes: [ReadWriteOnce], \
              capacity: {{storage: 9Gi}}, hostPath: {{path: /{name}}}}}}}"
         );
         fleet.apply_yaml(HOME, &format!("---\n{volume}")).await?;
     }
+    Ok(())
+}
+
+/// Runs the release's example of `spec.data` in the home. Simulated nodes run no gateway, so it has no follower.
+async fn run_with_data(fleet: &Fleet, commit: &str) -> Result<()> {
+    add_volumes(fleet, &["first", "second"]).await?;
     let release = Release::of_commit(commit).await?;
     let example = fs::read_to_string(release.sources.join("examples/data-volumes.yaml"))?;
     let at_home = format!("mode: Single, require: {{matchLabels: {{hanse.dev/member: {HOME}}}}}");
@@ -355,7 +452,7 @@ async fn the_chart_of_each_release_is_upgraded_with_its_values_and_takes_its_exa
     let mut fleet = Fleet::start("upgrade-chart", [MemberPlan::new(HOME)], Links::Direct).await?;
     let cluster = fleet.cluster(HOME)?;
     let today = Release::current().await?.chart();
-    for commit in ["e9f10fb", "85c7827", "0c3f3fe", "500bd83"] {
+    for commit in ["e9f10fb", "85c7827", "0c3f3fe", "500bd83", "3a0b1f30"] {
         let release = Release::of_commit(commit).await?;
         let values = format!("--values={}/values.yaml", release.chart());
         let member = "--set=member.name=lubeck,member.owner=amber,federation.found=true";
@@ -437,6 +534,9 @@ async fn federation_of(commit: &str, flags: &[&str]) -> Result<Fleet> {
         let mut plan = MemberPlan::new(name).owner(owner).label("own", owner);
         if commit == "500bd83" {
             plan = plan.extra_kinds(&["clusters.postgresql.cnpg.io"]);
+        }
+        if commit == "3a0b1f30" {
+            plan.chart_values.push("rbac.sources=true".to_owned());
         }
         MemberPlan {
             operator_flags,

@@ -39,6 +39,7 @@ mod paths {
     include!("../../e2e/releases/85c7827/paths.rs");
     include!("../../e2e/releases/0c3f3fe/paths.rs");
     include!("../../e2e/releases/500bd83/paths.rs");
+    include!("../../e2e/releases/3a0b1f30/paths.rs");
 }
 
 #[test]
@@ -59,11 +60,11 @@ fn the_manual_replaces_each_released_item_that_is_gone() {
     assert_eq!((replaced.is_empty(), missing), (false, vec![]));
 }
 
-/// The releases of formats 2 to 4.
-const RELEASES: [&str; 3] = ["85c7827", "0c3f3fe", "500bd83"];
+/// The releases of formats 2 to 5.
+const RELEASES: [&str; 4] = ["85c7827", "0c3f3fe", "500bd83", "3a0b1f30"];
 
 #[tokio::test]
-async fn the_logs_and_the_snapshots_of_formats_2_to_4_hold_the_state_that_the_release_read() {
+async fn the_logs_and_the_snapshots_of_formats_2_to_5_hold_the_state_that_the_release_read() {
     for commit in RELEASES {
         let state = open(commit).await;
         assert_eq!(json!(state), released_state(commit), "{commit}");
@@ -72,7 +73,7 @@ async fn the_logs_and_the_snapshots_of_formats_2_to_4_hold_the_state_that_the_re
 }
 
 #[test]
-fn backups_of_formats_2_to_4_are_verified_and_hold_the_state_that_the_release_read() {
+fn backups_of_formats_2_to_5_are_verified_and_hold_the_state_that_the_release_read() {
     for commit in RELEASES {
         let backup = Backup::read(&fixture(commit, "backup"), Level::NEWEST).unwrap();
         assert_eq!(json!(backup.state), released_state(commit), "{commit}");

@@ -267,6 +267,10 @@ mod tests {
             include_bytes!("../../../e2e/releases/500bd83/data.tar.gz"),
             include_str!("../../../e2e/releases/500bd83/state.json"),
         );
+        open_login(
+            include_bytes!("../../../e2e/releases/3a0b1f30/data.tar.gz"),
+            include_str!("../../../e2e/releases/3a0b1f30/state.json"),
+        );
     }
 
     fn open_login(archive: &[u8], state: &str) {

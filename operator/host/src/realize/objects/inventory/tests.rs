@@ -22,11 +22,12 @@ fn stored(list: &str) -> Vec<(Value, Inventory)> {
 }
 
 #[test]
-fn inventories_of_formats_2_to_4_are_read_and_written_back_unchanged() {
+fn inventories_of_formats_2_to_5_are_read_and_written_back_unchanged() {
     let lists = [
         include_str!("../../../../../../e2e/releases/85c7827/inventories.json"),
         include_str!("../../../../../../e2e/releases/0c3f3fe/inventories.json"),
         include_str!("../../../../../../e2e/releases/500bd83/inventories.json"),
+        include_str!("../../../../../../e2e/releases/3a0b1f30/inventories.json"),
     ];
     for (written, inventory) in lists.into_iter().flat_map(stored) {
         assert_eq!(json!(inventory), written);
