@@ -27,6 +27,12 @@ async fn no_write_is_lost_in_an_upgrade_from_500bd83() -> Result<()> {
     keeps_its_stores("500bd83").await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and PostgreSQL: `.ci/run releases` runs it"]
+async fn no_write_is_lost_in_an_upgrade_from_3a0b1f30() -> Result<()> {
+    keeps_its_stores("3a0b1f30").await
+}
+
 async fn keeps_its_stores(commit: &str) -> Result<()> {
     let outcomes = Box::pin(data::releases::run(commit)).await?;
     for store in [data::FILES.name, data::ORDERS.name] {
