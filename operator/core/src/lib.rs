@@ -35,6 +35,8 @@ pub use ledger::{
     certificate, command, fingerprint, gateway, governance, invariants, quorum, state,
 };
 pub use liveness::{active, election, failsafe, fence, lease, suspicion};
+#[doc(hidden)]
+pub use model::watermark;
 pub use model::{
     attestation, capacity, cause, data, description, domain, exported, grant, health, isolation,
     jurisdiction, price, reason, rehearsal, report, rights, rollout, selector, source, tenure,

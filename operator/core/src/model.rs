@@ -23,5 +23,7 @@ pub mod source;
 pub mod tenure;
 pub mod traffic;
 pub mod usage;
+#[doc(hidden)]
+pub mod watermark;
 pub mod workload;
 pub mod zone;

@@ -164,8 +164,12 @@ impl Level {
     /// A host whose cluster assigns users runs its fences and movers without root.
     pub(crate) const ASSIGNED_USERS: Self = Self(5);
 
+    /// The copies of a source outlive its deletion, its owner may restore it, and the ledger notes the age of its captured objects. The
+    /// fourth edition also copies the claims that a `StatefulSet` has kept after scaling down.
+    pub const KEPT_COPIES: Self = Self(6);
+
     /// The newest that this build knows.
-    pub const NEWEST: Self = Self(5);
+    pub const NEWEST: Self = Self(6);
 
     /// The first level at which a workload may have this name.
     pub(crate) fn of_name(name: &ObjectName) -> Self {

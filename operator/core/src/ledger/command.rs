@@ -496,6 +496,14 @@ impl Command {
                     | Steering::ConfirmTakeover { .. },
                 ..
             } => (Lane::Member, Level::SESSIONS),
+            Self::Steer {
+                request:
+                    Steering::NoteCapture { .. }
+                    | Steering::Restore
+                    | Steering::ConfirmRestore { .. }
+                    | Steering::ReleaseCopies { .. },
+                ..
+            } => (Lane::Member, Level::KEPT_COPIES),
             Self::ConfirmTerms { .. }
             | Self::Steer {
                 request: Steering::Pin | Steering::Unpin | Steering::DeclareOff { .. },

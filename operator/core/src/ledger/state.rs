@@ -47,6 +47,7 @@ mod format1;
 mod former_copies;
 mod hard_stops;
 mod history;
+mod kept_copies;
 mod lineage;
 mod member_table;
 mod membership;

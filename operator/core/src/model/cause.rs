@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub enum Cause {
+    /// A claim of the primary was deleted or replaced in its source. The released variants keep their numbers.
+    LostData = -1,
     /// A job waits in the host's Kueue, or in its owner's queue for room.
     Queued,
     /// A job exists, and some of its pods are not ready yet.

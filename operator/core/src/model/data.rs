@@ -65,7 +65,7 @@ pub(crate) use self::{
     pod_patch::POD_PATCH,
     quorum::Duty,
     selinux::share_level_in,
-    sets::CLAIM_SIZES_ANNOTATION,
+    sets::{CLAIM_SIZES_ANNOTATION, IDLE_ORDINALS_ANNOTATION, MAX_SETS},
 };
 pub use crate::workload::TEMPLATE_CLAIM_ANNOTATION;
 use crate::{

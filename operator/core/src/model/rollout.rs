@@ -11,13 +11,17 @@
 pub mod gates;
 mod soak;
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use serde::{Deserialize, Serialize};
 
 pub use self::soak::{CHECK_EVERY, Reading, Soak};
 use crate::{
     id::{Epoch, MemberName},
+    watermark::Watermark,
     workload::{WorkloadSpec, is_default},
 };
 
@@ -187,6 +191,18 @@ pub enum Steering {
     Unpin,
     /// Declares that the host of a `Single` is off. `lost` is the entry that ended its lease.
     DeclareOff { lost: Epoch },
+    /// Records the age of the objects that the source is about to capture.
+    #[doc(hidden)]
+    NoteCapture { watermark: Box<Watermark> },
+    /// Has the source make its missing objects again from the last capture. It brings back a deleted workload that has a kept copy.
+    Restore,
+    /// Records that the source has made these objects, as the entry `asked` has ordered.
+    #[doc(hidden)]
+    ConfirmRestore { asked: Epoch },
+    /// The source of a deleted workload still has the application and its data, so no member needs to keep a copy. `removal` is the epoch
+    /// of the source's own removal.
+    #[doc(hidden)]
+    ReleaseCopies { removal: Epoch },
 }
 
 /// The longest time for which a drill keeps a workload off a member.
@@ -238,6 +254,16 @@ pub struct Records {
     /// The last `source.takeovers` that its source has confirmed.
     #[serde(skip_serializing_if = "is_default")]
     pub takeovers: u32,
+    /// The age of its source's objects at the last capture.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub watermark: Option<Arc<Watermark>>,
+    /// The entry that asked for a restore of its source, until the source has confirmed that restore.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Epoch>,
+    /// The members that were told to keep their copies at its deletion.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub keepers: BTreeSet<MemberName>,
 }
 
 /// An upgrade of a Helm release.

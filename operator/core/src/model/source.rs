@@ -3,9 +3,12 @@
 
 mod admission;
 mod backoff;
+mod claims;
 pub mod helm;
 mod hold;
 mod left_behind;
+mod makers;
+mod owners;
 mod portable;
 mod prerequisites;
 mod selection;
@@ -19,5 +22,11 @@ pub use self::{
     left_behind::{is_incidental, stays_behind, stays_behind_beside},
     prerequisites::{ALIASES_ANNOTATION, Classes, Prerequisite, REQUIRES_ANNOTATION},
     selection::{Capture, KINDS, OWNED_KINDS, SHARED_ANNOTATION, Selection},
+};
+#[doc(hidden)]
+pub use self::{
+    claims::{KnownClaims, LiveClaim},
+    hold::FENCES_LABEL,
+    owners::{INDIRECT_KINDS, Owners},
 };
 pub use crate::report::Uncaptured;

@@ -4,8 +4,10 @@ use super::{HostStanding, HostState, OwnedWorkload, PlacementPhase};
 use crate::{
     data::CopyReport,
     id::{Epoch, MemberName},
+    reason::Reason,
     report::Uncaptured,
     rollout::Upgrade,
+    watermark::Watermark,
 };
 
 /// Why a failover would lose more than `data.maxLoss` allows.
@@ -66,10 +68,24 @@ impl OwnedWorkload {
         };
         let has_moved_back = source.member == lineage.source && lineage.consents.adopt.is_none();
         let host = self.hosts.get(&lineage.source).filter(|host| !host.standby);
+        // A first placement, and a new placement in the same member, follow no other primary.
+        let has_stayed = host.is_some_and(|host| {
+            matches!(
+                host.reason,
+                Some(Reason::FirstPlacement | Reason::WorkloadChanged)
+            )
+        });
         let has_worked = host
             .and_then(HostStanding::copy)
             .is_some_and(|copy| copy.has_worked);
-        has_moved_back && !has_worked && !self.has_sound_primary()
+        has_moved_back && !has_stayed && !has_worked && !self.has_sound_primary()
+    }
+
+    /// Whether its primary is in another member than its source.
+    #[must_use]
+    pub fn runs_outside_source(&self) -> bool {
+        let both = self.spec.source.as_ref().zip(self.lineage.as_ref());
+        both.is_some_and(|(source, lineage)| source.member != lineage.source)
     }
 
     /// Whether its new source has yet to hand the objects to the tool that deploys them.
@@ -80,6 +96,28 @@ impl OwnedWorkload {
             .source
             .as_ref()
             .is_some_and(|source| source.takeovers != confirmed)
+    }
+
+    /// The entry that asked for a restore of its source, while that restore is under way.
+    #[must_use]
+    pub fn restore(&self) -> Option<Epoch> {
+        self.records.as_ref()?.restore
+    }
+
+    /// The age of its present source's objects at the last capture.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn watermark(&self) -> Option<&Watermark> {
+        let watermark = self.records.as_ref()?.watermark.as_deref()?;
+        watermark
+            .is_of(self.spec.source.as_ref()?)
+            .then_some(watermark)
+    }
+
+    /// The members that keep a copy of it after its deletion.
+    pub fn keepers(&self) -> impl Iterator<Item = (&MemberName, &HostStanding)> {
+        let named = self.records.iter().flat_map(|records| &records.keepers);
+        named.filter_map(|member| Some((member, self.hosts.get(member)?)))
     }
 
     /// The upgrade in its source whose version it does not have yet.
@@ -101,6 +139,7 @@ impl OwnedWorkload {
         // The source would start another version than the primary runs.
         let is_wanted = self.lineage.as_ref()?.is_displaced
             && matches!(uncaptured, None | Some(Uncaptured::LeftBehind(_)))
+            && self.restore().is_none()
             && self.spec.traffic.is_empty()
             && self.spec.failover.failback_after_seconds != Some(0)
             && self.drill.as_ref().is_none_or(|drill| drill.ended)

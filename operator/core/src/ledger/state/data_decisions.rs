@@ -31,6 +31,13 @@ pub struct FormerSource {
     pub(super) held: Option<MemberName>,
 }
 
+impl FormerSource {
+    /// Whether `member` was the last primary or the source.
+    pub(super) fn names(&self, member: &MemberName) -> bool {
+        self.member == *member || self.held.as_ref() == Some(member)
+    }
+}
+
 fn invalid<T>(reason: String) -> Result<T, Rejection> {
     Err(Rejection::Invalid { reason })
 }
@@ -339,7 +346,9 @@ impl State {
         let Some(row) = self.workloads.get(key) else {
             return;
         };
-        let stays = keep != Keep::Nothing || outlives_deletion(&row.spec);
+        let stays = keep != Keep::Nothing
+            || outlives_deletion(&row.spec)
+            || row.spec.source.is_some() && self.level >= Level::KEPT_COPIES;
         let Some(lineage) = row.lineage.as_ref().filter(|_| stays) else {
             return;
         };

@@ -1,6 +1,6 @@
 //! The copies of data that a move or a deletion leaves behind.
 
-use super::{Keep, Rejection, Removal, State};
+use super::{Keep, Rejection, Removal, State, Workload};
 use crate::{
     data::Lineage,
     id::{Epoch, Generation, MemberName, WorkloadKey},
@@ -98,6 +98,7 @@ impl State {
             return Err(Rejection::invalid(objection));
         }
         self.forget_source_in(&key, &member);
+        self.forget_keeper(&key, &member);
         let removal = Removal {
             epoch: Epoch(index),
             born: Generation(0),
@@ -110,6 +111,19 @@ impl State {
         };
         self.removals.insert(key, member, removal);
         Ok(())
+    }
+
+    /// The claims in the last primary or in the source belong to an application that runs on without Hanse.
+    fn may_erase_own_copy(&self, key: &WorkloadKey, member: &MemberName) -> bool {
+        let is_source = |row: &Workload| row.spec.has_source_in(member);
+        let row = self.members.get(member);
+        self.level >= Level::KEPT_COPIES
+            && row.is_some_and(|row| row.level >= Level::KEPT_COPIES)
+            && !self.workloads.get(key).is_some_and(is_source)
+            && !self
+                .former_sources
+                .get(key)
+                .is_some_and(|former| former.names(member))
     }
 
     fn objection_to_erasure(&self, key: &WorkloadKey, member: &MemberName) -> Option<String> {
@@ -126,6 +140,8 @@ impl State {
             .removals
             .at(member)
             .filter(|other| other.owner == key.owner && !self.workloads.contains_key(*other));
+        let pending = self.removals.get(key, member);
+        let is_busy = pending.map_or_else(|| open.count() >= MAX_ERASURES, |it| !it.keeps_copy());
         Some(
             if self
                 .workloads
@@ -133,11 +149,11 @@ impl State {
                 .is_some_and(|workload| !workload.removed)
             {
                 "the workload exists, and may need that copy: delete the workload first".to_owned()
-            } else if row.owner == key.owner {
+            } else if row.owner == key.owner && !self.may_erase_own_copy(key, member) {
                 format!("{member} is your own cluster: delete the claims there with kubectl")
             } else if row.level < Level::FORMER_COPIES {
                 format!("the operator of {member} cannot erase a copy: its owner has to upgrade it")
-            } else if self.removals.get(key, member).is_some() || open.count() >= MAX_ERASURES {
+            } else if is_busy {
                 format!("{member} is still removing objects: try again")
             } else {
                 return None;

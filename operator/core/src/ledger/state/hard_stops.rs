@@ -10,6 +10,11 @@ use crate::{
 };
 
 impl Workload {
+    /// Whether each pod in `host` has a fence. The pods of a source have none until it has confirmed them, which needs a hard stop.
+    pub(crate) fn is_fenced_in(&self, host: &MemberName) -> bool {
+        self.spec.has_fences() && (!self.spec.has_source_in(host) || self.stops_hard())
+    }
+
     /// Whether every version that a host may still run has a hard stop.
     pub(super) fn stops_hard(&self) -> bool {
         self.spec.stops_hard() && self.longest_grace == 0

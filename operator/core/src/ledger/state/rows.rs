@@ -478,7 +478,8 @@ pub struct Removal {
     /// Whether nothing of it runs there: its objects were only ready, or only the host itself says that it has any.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub idle: bool,
-    /// Whether it goes on as a `Single`, so that nothing of it may run there. From [`Level::MOVES`] on.
+    /// Whether it goes on as a `Single`, so that nothing of it may run there. From [`Level::MOVES`] on. With `deleted`, see
+    /// [`Self::keeps_copy`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub moves: bool,
     /// Whether the workload was deleted. From [`Level::DELETIONS`] on.

@@ -20,6 +20,14 @@ impl State {
         key: &WorkloadKey,
         request: Steering,
     ) -> Result<(), Rejection> {
+        // Only these two requests apply to a deleted workload.
+        if let Steering::ReleaseCopies { removal } = request {
+            self.release_copies(index, key, removal);
+            return Ok(());
+        }
+        if request == Steering::Restore {
+            self.revive(index, key)?;
+        }
         // A rejected request changes nothing, so the rules work on a copy of the row.
         let row = self.workloads.get(key).filter(|row| !row.removed).cloned();
         let mut row = row.ok_or_else(|| Rejection::NotFound {
@@ -72,16 +80,7 @@ impl State {
                     Some(self.rehearsal(member, seconds, &verdict)?);
             }
             Steering::BeginUpgrade { member, revision } => {
-                let records = row.records.get_or_insert_default();
-                let since = records.upgrade.as_ref().map_or_else(
-                    || (self.time_ms / 1_000).cast_signed(),
-                    |earlier| earlier.since,
-                );
-                records.upgrade = Some(Upgrade {
-                    member,
-                    revision,
-                    since,
-                });
+                self.begin_upgrade(&mut row, member, revision);
             }
             Steering::EndUpgrade { revision } => {
                 row.records
@@ -92,6 +91,21 @@ impl State {
             Steering::ConfirmTakeover { takeovers } => {
                 row.records.get_or_insert_default().takeovers = takeovers;
             }
+            Steering::NoteCapture { watermark } => {
+                watermark.check().map_err(Rejection::invalid)?;
+                row.records.get_or_insert_default().watermark = Some(watermark.into());
+            }
+            Steering::Restore => {
+                self.check_restore(&row)?;
+                row.records.get_or_insert_default().restore = Some(now);
+            }
+            Steering::ConfirmRestore { asked } => {
+                let records = row.records.get_or_insert_default();
+                if records.restore == Some(asked) {
+                    (records.restore, records.watermark) = (None, None);
+                }
+            }
+            Steering::ReleaseCopies { .. } => {}
             Steering::Pin => return self.pin(index, key, true),
             Steering::Unpin => return self.pin(index, key, false),
             Steering::DeclareOff { lost } => return self.declare_off(index, key, lost),
@@ -100,6 +114,19 @@ impl State {
         self.workloads.insert(key.clone(), row);
         self.advance_rollout(key);
         Ok(())
+    }
+
+    fn begin_upgrade(&self, row: &mut Workload, member: MemberName, revision: u32) {
+        let records = row.records.get_or_insert_default();
+        let since = records.upgrade.as_ref().map_or_else(
+            || (self.time_ms / 1_000).cast_signed(),
+            |earlier| earlier.since,
+        );
+        records.upgrade = Some(Upgrade {
+            member,
+            revision,
+            since,
+        });
     }
 
     fn check_pod(

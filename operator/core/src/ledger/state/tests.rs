@@ -27,6 +27,7 @@ mod hard_stops;
 mod history;
 mod hostile;
 mod invariants;
+mod kept_copies;
 mod leases;
 mod levels;
 mod membership;

@@ -46,7 +46,8 @@ impl State {
         let existing = self.workloads.get(key);
         let longest_grace = Workload::grace_after(existing, &spec);
         let removed = existing.is_some_and(|workload| workload.removed);
-        if removed && base.0 > 0 {
+        // A new workload would replace the row, whose sealed values a kept copy needs.
+        if removed && (base.0 > 0 || !self.keepers(key).is_empty()) {
             return Err(Rejection::BeingRemoved);
         }
         // A workload under the name of a removed workload is a new workload. The pending removals of the old workload stay.
@@ -309,6 +310,7 @@ impl State {
             let keep = self.keep_at_deletion(key, &host.0, keep);
             self.require_removal(index, host, key, keep);
         }
+        self.keep_copies(index, key);
         self.drop_if_removed(key);
         self.remove_companions(index, key, &companions, orphan)
     }

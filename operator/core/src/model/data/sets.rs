@@ -13,11 +13,15 @@ use crate::{
     capacity::thousandths,
     id::WorkloadKey,
     json::Json,
+    level::Level,
     workload::{Consistency, Manifest, Runs, WorkloadSpec, fence_users, references},
 };
 
 /// Annotation on a `StatefulSet`: the size of each claim that has outgrown its template, as a JSON object by the claim's name.
 pub(crate) const CLAIM_SIZES_ANNOTATION: &str = "hanse.dev/claim-sizes";
+
+/// Annotation on a `StatefulSet`: the ordinals beyond its replicas whose claims still exist, with commas.
+pub(crate) const IDLE_ORDINALS_ANNOTATION: &str = "hanse.dev/idle-ordinals";
 
 /// The label of a mover's pod that the movers of a `StatefulSet`'s ordinals have in common.
 pub(super) const SET_LABEL: &str = "hanse.dev/volume-set";
@@ -26,7 +30,7 @@ pub(super) const SET_LABEL: &str = "hanse.dev/volume-set";
 pub(super) const INDEX_LABEL: &str = "apps.kubernetes.io/pod-index";
 
 /// For each copy, each mover connects to every other mover of its member.
-pub(super) const MAX_SETS: usize = 32;
+pub(crate) const MAX_SETS: usize = 32;
 
 /// The marker of a volume names all volumes of its set.
 pub(super) const MAX_CLAIMS: usize = 16;
@@ -356,8 +360,10 @@ impl WorkloadSpec {
             for template in set["volumeClaimTemplates"].as_array().unwrap_or_default() {
                 let name = template["metadata"]["name"].as_str().unwrap_or_default();
                 let room = (MAX_SETS * MAX_CLAIMS).saturating_sub(claims.len()) + 1;
-                for number in (0..ordinals(manifest)).take(room) {
-                    let ordinal = first.saturating_add(number);
+                let running = (0..ordinals(manifest)).take(room);
+                let mut all: BTreeSet<_> = running.map(|it| first.saturating_add(it)).collect();
+                all.extend(self.idle_ordinals(manifest));
+                for ordinal in all.into_iter().take(room) {
                     claims.push(Claim {
                         name: format!("{name}-{}-{ordinal}", manifest.name),
                         object: template,
@@ -367,6 +373,59 @@ impl WorkloadSpec {
             }
         }
         claims
+    }
+
+    /// The ordinals of a `StatefulSet` that have claims and no pod.
+    fn idle_ordinals(&self, set: &Manifest) -> Vec<u64> {
+        let text = set.object()["metadata"]["annotations"][IDLE_ORDINALS_ANNOTATION].as_str();
+        let text = text.filter(|_| self.edition >= Level::KEPT_COPIES);
+        let ordinals = text.unwrap_or_default().split(',').take(MAX_SETS);
+        ordinals
+            .filter_map(|ordinal| ordinal.parse().ok())
+            .collect()
+    }
+
+    /// Whether it copies claims that a `StatefulSet` has kept after scaling down.
+    pub(crate) fn has_idle_claims(&self) -> bool {
+        let is_annotated = |manifest: &Manifest| {
+            !manifest.object()["metadata"]["annotations"][IDLE_ORDINALS_ANNOTATION].is_null()
+        };
+        self.copies_volumes() && self.manifests.iter().any(is_annotated)
+    }
+
+    /// Whether the claim or the store of this name belongs to an ordinal of a `StatefulSet` with `whenScaled: Delete`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn deletes_when_scaled(&self, key: &WorkloadKey, claim: &str) -> bool {
+        let Some((stem, _)) = claim
+            .rsplit_once('-')
+            .filter(|(_, ordinal)| ordinal.parse::<u64>().is_ok())
+        else {
+            return false;
+        };
+        let store = object_name(key);
+        self.manifests.iter().any(|set| {
+            let spec = &set.object()["spec"];
+            let templates = spec["volumeClaimTemplates"].parts();
+            let mut names = templates
+                .filter_map(|template| template["metadata"]["name"].as_str())
+                .chain([store.as_str()]);
+            spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete"
+                && names.any(|name| stem == format!("{name}-{}", set.name))
+        })
+    }
+
+    /// The names of the claims that it copies.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn copied_claims(&self) -> Vec<String> {
+        let sets = self
+            .volume_sets()
+            .into_iter()
+            .filter(|_| self.copies_volumes());
+        sets.flat_map(|set| set.claims)
+            .map(|claim| claim.name)
+            .collect()
     }
 
     /// The templates of its pods that mount a claim.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use super::{Hold, selection::claims_of_set};
 use crate::{
@@ -16,6 +17,23 @@ const TERMS_ANNOTATION: &str = "hanse.dev/fence";
 
 /// The label of a pod in a dry run that tests the webhook, with the workload's id.
 const TEST_LABEL: &str = "hanse.dev/fence-test";
+
+/// The fields of a pod that decide whether it is admitted, on which nodes it may run, and which addresses it reaches.
+const TRIED_FIELDS: [&str; 13] = [
+    "automountServiceAccountToken",
+    "dnsConfig",
+    "dnsPolicy",
+    "hostAliases",
+    "hostNetwork",
+    "hostUsers",
+    "imagePullSecrets",
+    "nodeSelector",
+    "priorityClassName",
+    "runtimeClassName",
+    "securityContext",
+    "serviceAccountName",
+    "tolerations",
+];
 
 /// The additions to the pods of one source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,6 +153,55 @@ impl Admission {
             "store": guard.map(|guard| &guard.store), "paused": guard.is_some_and(|guard| guard.pauses),
         })
         .to_string()
+    }
+
+    /// The label selector of the workload's trial pods.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn trial_selector(key: &WorkloadKey) -> String {
+        format!("{TEST_LABEL}={}", key.id())
+    }
+
+    /// Whether a pod only tries a fence, and runs nothing of the application.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_trial(pod: &Value) -> bool {
+        !pod["metadata"]["labels"][TEST_LABEL].is_null()
+    }
+
+    /// A pod with the labels and the settings of `object`'s pods, and without their programs and volumes. Its only container starts once
+    /// its fence has a pass. It never becomes ready, so no Service sends it a request.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn trial_pod(&self, object: &Value) -> Option<Value> {
+        let pointer = GroupKind::of(object).pod_pointer()?;
+        let template = object.pointer(pointer.strip_suffix("/spec")?)?;
+        let resources =
+            json!({"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"memory": "64Mi"}});
+        let mut container = json!({"name": "trial", "image": self.image, "args": ["--version"], "resources": resources});
+        if let Some(security) = template.pointer("/spec/containers/0/securityContext") {
+            container["securityContext"] = security.clone();
+        }
+        let mut spec = json!({
+            "containers": [container], "restartPolicy": "Never", "terminationGracePeriodSeconds": 0,
+            "readinessGates": [{"conditionType": TEST_LABEL}],
+        });
+        for field in TRIED_FIELDS
+            .into_iter()
+            .filter(|field| !template["spec"][field].is_null())
+        {
+            spec[field] = template["spec"][field].clone();
+        }
+        let mut metadata = json!({"labels": {}});
+        for field in ["labels", "annotations"] {
+            if template["metadata"][field].is_object() {
+                metadata[field] = template["metadata"][field].clone();
+            }
+        }
+        metadata["labels"][TEST_LABEL] = json!(self.workload.id());
+        let hash = Sha256::digest(json!([metadata, spec]).to_string());
+        metadata["name"] = json!(format!("hanse-fence-trial-{}", hex::encode(&hash[..5])));
+        Some(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
     }
 
     /// A pod as `object` would make it, for a dry run that the hold lets pass; `None` for an object without pods.

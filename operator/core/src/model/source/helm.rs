@@ -75,7 +75,10 @@ impl Source {
     /// `manifest` as the source's tool would have deployed it, so that this tool takes it for its own and a capture selects it.
     #[must_use]
     pub fn deployed(&self, mut manifest: Value, namespace: &str) -> Value {
-        use super::{REQUIRES_ANNOTATION, SHARED_ANNOTATION};
+        use super::{
+            REQUIRES_ANNOTATION, SHARED_ANNOTATION,
+            makers::{MADE_SECRETS_ANNOTATION, POD_MAKERS_ANNOTATION},
+        };
         let metadata = &mut manifest["metadata"];
         let is_shared = !metadata["annotations"][SHARED_ANNOTATION].is_null();
         if let Some(annotations) = metadata
@@ -85,7 +88,10 @@ impl Source {
             let of_capture = [
                 SHARED_ANNOTATION,
                 REQUIRES_ANNOTATION,
+                MADE_SECRETS_ANNOTATION,
+                POD_MAKERS_ANNOTATION,
                 crate::data::CLAIM_SIZES_ANNOTATION,
+                crate::data::IDLE_ORDINALS_ANNOTATION,
                 crate::workload::REFERENCE_ANNOTATION,
             ];
             annotations.retain(|name, _| !of_capture.contains(&name.as_str()));

@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::selection::claims_of_set;
+use super::{makers::PodMaker, selection::claims_of_set};
 use crate::{
     data::{DATA_LABEL, DATABASE_LABEL, claim_names},
     id::WorkloadKey,
+    model::fields::{items, text},
     workload::{WorkloadSpec, references},
 };
 
@@ -20,6 +21,16 @@ pub const HELD: &str = "Hanse holds this pod";
 
 /// The label of the `ConfigMap`, and of the pod with which a dry run tests the policy.
 pub const HOLD_LABEL: &str = "hanse.dev/hold";
+
+/// The label that the operator keeps on a namespace whose pods get fences. The webhook selects it, because `GitOps` may prune the
+/// administrator's label.
+pub const FENCES_LABEL: &str = "hanse.dev/fences";
+
+/// The annotations of the hooks of Helm and of Argo CD. The chart's policy has the same list.
+const HOOK_ANNOTATIONS: [&str; 2] = ["helm.sh/hook", "argocd.argoproj.io/hook"];
+
+/// The labels by which a hook names its release. The chart's policy has the same list.
+const RELEASE_LABELS: [&str; 2] = ["app.kubernetes.io/instance", "release"];
 
 /// The label of a Job's pods.
 const JOB_LABEL: &str = "batch.kubernetes.io/job-name";
@@ -41,6 +52,12 @@ pub struct Hold {
     /// The `Cluster` whose pods are not held, because they follow the primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     database: Option<String>,
+    /// The custom objects that make Jobs or pods, each as `KIND/NAME`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    makers: BTreeSet<String>,
+    /// The release whose hooks are held, together with the hooks that name no release. If it is empty, all hooks are held.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    release: Option<String>,
 }
 
 impl Hold {
@@ -81,7 +98,58 @@ impl Hold {
             claims,
             cron_jobs,
             database,
+            makers: BTreeSet::new(),
+            release: None,
         }
+    }
+
+    /// The same with the pods that no manifest describes: the pods of hooks, and of the custom objects that stay in the source.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_release(spec: &WorkloadSpec) -> Self {
+        let mut hold = Self::of(spec);
+        for PodMaker { owner, labels } in PodMaker::all(spec) {
+            hold.makers.insert(owner);
+            hold.selectors
+                .extend((!labels.is_empty()).then_some(labels));
+        }
+        hold.release = spec.source.as_ref().map(|source| {
+            let by_label = RELEASE_LABELS
+                .iter()
+                .find_map(|label| source.selector.get(*label));
+            source
+                .helm_release
+                .as_ref()
+                .or(by_label)
+                .cloned()
+                .unwrap_or_default()
+        });
+        hold
+    }
+
+    /// Whether a Job or a pod is a hook of the release, or belongs to a custom object of the release. Only a closed hold stops it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn covers_task(&self, object: &Value) -> bool {
+        let metadata = &object["metadata"];
+        let is_hook = HOOK_ANNOTATIONS
+            .iter()
+            .any(|name| !metadata["annotations"][name].is_null());
+        let is_own = |release: &String| {
+            let mut named = RELEASE_LABELS
+                .iter()
+                .filter_map(|label| metadata["labels"][label].as_str());
+            release.is_empty() || named.next().is_none_or(|name| name == release)
+        };
+        let is_maker = |owner: &Value| {
+            self.makers.contains(&format!(
+                "{}/{}",
+                text(owner, "/kind"),
+                text(owner, "/name")
+            ))
+        };
+        is_hook && self.release.as_ref().is_some_and(is_own)
+            || items(object, "/metadata/ownerReferences").any(is_maker)
     }
 
     /// The name of the workload's `ConfigMap`.
@@ -93,6 +161,16 @@ impl Hold {
     /// The `ConfigMap` while the application must not run.
     #[must_use]
     pub fn closed(&self, key: &WorkloadKey) -> Value {
+        let mut map = self.naming_pods(key);
+        if let Some(release) = &self.release {
+            map["data"]["release"] = json!(release);
+            map["data"]["makers"] =
+                json!(self.makers.iter().cloned().collect::<Vec<_>>().join(","));
+        }
+        map
+    }
+
+    fn naming_pods(&self, key: &WorkloadKey) -> Value {
         let selectors = self.selectors.iter().map(|labels| {
             let pairs = labels
                 .iter()
@@ -113,7 +191,7 @@ impl Hold {
     /// The `ConfigMap` while only pods with a fence may start.
     #[must_use]
     pub fn open_to_fenced(&self, key: &WorkloadKey, was_closed: bool) -> Value {
-        let mut map = self.closed(key);
+        let mut map = self.naming_pods(key);
         map["data"]["wasClosed"] = json!(was_closed.to_string());
         map["data"]["admits"] = json!("Fenced");
         map

@@ -4,10 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{REQUIRES_ANNOTATION, portable::manifest_of};
+use super::{
+    REQUIRES_ANNOTATION,
+    makers::{MADE_SECRETS_ANNOTATION, POD_MAKERS_ANNOTATION, PodMaker},
+    portable::manifest_of,
+};
 use crate::{
     capacity::thousandths,
-    data::{CLAIM_SIZES_ANNOTATION, pooled_database, secrets_of},
+    data::{
+        CLAIM_SIZES_ANNOTATION, IDLE_ORDINALS_ANNOTATION, MAX_SETS, pooled_database, secrets_of,
+    },
     exported::{claim_stems, is_claim_of, maker},
     health::{self, Health},
     isolation::APPLIER,
@@ -55,6 +61,10 @@ pub struct Selection {
     required: BTreeSet<ManifestId>,
     /// The `Cluster` that the data driver copies.
     database: Option<ManifestId>,
+    /// The names of the namespace's claims, if the claims that `StatefulSet`s have kept are to be copied.
+    claims: BTreeSet<String>,
+    /// The objects with a pod template that are left behind.
+    pod_makers: Vec<PodMaker>,
 }
 
 /// A selection as a workload has it.
@@ -206,17 +216,82 @@ impl Selection {
         self.database.as_ref() == Some(&id_of(object))
     }
 
-    /// Takes out the custom objects among the `owners` of [`OWNED_KINDS`], by UID, and returns them. Hanse can neither stop their pods
-    /// nor copy their claims. A `Pooler` of the database has no data, and runs in each member beside that member's instances.
+    /// Takes out the custom objects that make pods or claims, and returns them: the `owners` of such objects, by UID, and each unknown
+    /// kind with a pod template. Hanse can neither stop their pods in a follower nor copy their claims. A `Pooler` of the database has no
+    /// data, and runs in each member beside that member's instances.
     pub fn leave_owners_behind(&mut self, owners: &BTreeSet<String>) -> Vec<Value> {
         let is_left = |object: &mut Value| {
-            GroupKind::of(object).is_custom()
-                && owners.contains(text(object, "/metadata/uid"))
+            let kind = GroupKind::of(object);
+            let is_unknown = kind.stop().is_none()
+                && object["metadata"]["annotations"][STOP_ANNOTATION].is_null();
+            kind.is_custom()
+                && (owners.contains(text(object, "/metadata/uid"))
+                    || is_unknown && PodMaker::of(object).is_some())
                 && self.database.as_ref().is_none_or(|database| {
                     *database != id_of(object) && pooled_database(object) != Some(&database.name)
                 })
         };
-        self.objects.extract_if(.., is_left).collect()
+        let left: Vec<_> = self.objects.extract_if(.., is_left).collect();
+        // The pods of an object with claims of its own are a database, which the primary may call from another cluster.
+        let has_data = |object: &&Value| object["spec"].to_string().contains("olumeClaimTemplate");
+        let stateless = left.iter().filter(|object| !has_data(object));
+        self.pod_makers.extend(stateless.filter_map(PodMaker::of));
+        left
+    }
+
+    /// Has the claims with these names copied, if a `StatefulSet` has kept them after scaling down.
+    #[doc(hidden)]
+    pub fn copy_idle_claims(&mut self, names: BTreeSet<String>) {
+        self.claims = names;
+    }
+
+    /// The live objects.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn objects(&self) -> &[Value] {
+        &self.objects
+    }
+
+    /// The ordinals beyond the replicas of a `StatefulSet` whose claims all exist and are meant to stay.
+    fn idle_ordinals(&self, set: &Value) -> Vec<u64> {
+        let stems: Vec<_> = claim_stems(set).collect();
+        if stems.is_empty()
+            || set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete"
+        {
+            return Vec::new();
+        }
+        let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
+        let replicas = set["spec"]["replicas"].as_u64().unwrap_or(1).max(1);
+        let has_claims = |ordinal: &u64| {
+            stems
+                .iter()
+                .all(|stem| self.claims.contains(&format!("{stem}-{ordinal}")))
+        };
+        let beyond = (replicas..MAX_SETS as u64).map(|number| first.saturating_add(number));
+        beyond.filter(has_claims).collect()
+    }
+
+    /// The name of each claim of a `StatefulSet` that is copied, with its template.
+    fn copied_claims<'a>(&self, set: &'a Value) -> Vec<(String, &'a Value)> {
+        let mut claims: Vec<_> = claims_of_set(set).collect();
+        for ordinal in self.idle_ordinals(set) {
+            let templates = claim_stems(set).zip(items(set, "/spec/volumeClaimTemplates"));
+            claims
+                .extend(templates.map(|(stem, template)| (format!("{stem}-{ordinal}"), template)));
+        }
+        claims
+    }
+
+    /// The names of the Secrets that a custom object owns. The data driver has its own rules for the Secrets of the database.
+    fn made_secrets(&self, maker: &Value) -> Vec<&str> {
+        let is_made = |secret: &&Value| {
+            secret["kind"] == "Secret"
+                && !self.is_database(maker)
+                && items(secret, "/metadata/ownerReferences")
+                    .any(|owner| owner["uid"] == maker["metadata"]["uid"])
+        };
+        let made = self.objects.iter().filter(is_made);
+        made.map(|secret| text(secret, "/metadata/name")).collect()
     }
 
     /// Whether any object is of a custom kind.
@@ -234,7 +309,11 @@ impl Selection {
         for object in &self.objects {
             let holder = json!([object["spec"], {"imagePullSecrets": object["imagePullSecrets"]}]);
             named.extend(references(&Json::from(holder)));
-            named.extend(claims_of_set(object).map(|(name, _)| claim_id(name)));
+            named.extend(
+                self.copied_claims(object)
+                    .into_iter()
+                    .map(|(name, _)| claim_id(name)),
+            );
             if self.is_database(object) {
                 named.extend(
                     secrets_of(object)
@@ -284,6 +363,7 @@ impl Selection {
     pub fn capture_whole(&self) -> Capture {
         let mut manifests = Vec::new();
         let mut required: Vec<_> = self.required.iter().map(ToString::to_string).collect();
+        let mut pod_makers = self.pod_makers.clone();
         for live in self.captured_objects() {
             let mut manifest = manifest_of(live);
             let mut annotate = |name: &str, value: String| {
@@ -306,6 +386,24 @@ impl Selection {
             if !sizes.is_empty() {
                 annotate(CLAIM_SIZES_ANNOTATION, json!(sizes).to_string());
             }
+            let idle: Vec<_> = self
+                .idle_ordinals(live)
+                .iter()
+                .map(u64::to_string)
+                .collect();
+            if !idle.is_empty() {
+                annotate(IDLE_ORDINALS_ANNOTATION, idle.join(","));
+            }
+            let made = self.made_secrets(live);
+            if !made.is_empty() {
+                annotate(MADE_SECRETS_ANNOTATION, made.join(","));
+            }
+            if (has_pods(live) || self.is_database(live)) && !pod_makers.is_empty() {
+                annotate(
+                    POD_MAKERS_ANNOTATION,
+                    json!(std::mem::take(&mut pod_makers)).to_string(),
+                );
+            }
             if (has_pods(live) || self.is_database(live)) && !required.is_empty() {
                 annotate(REQUIRES_ANNOTATION, std::mem::take(&mut required).join(","));
             }
@@ -318,7 +416,7 @@ impl Selection {
     fn grown_claims(&self, set: &Value) -> BTreeMap<String, String> {
         const SIZE: &str = "/spec/resources/requests/storage";
         let mut sizes = BTreeMap::new();
-        for (name, template) in claims_of_set(set) {
+        for (name, template) in self.copied_claims(set) {
             let id = claim_id(name);
             let size = self
                 .objects

@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -258,4 +260,65 @@ fn waking_a_controller_changes_no_manifest() {
     let mut woken = set.clone();
     woken["metadata"]["annotations"][RELEASED_ANNOTATION] = json!("10000");
     assert_eq!(portable::manifest_of(&woken), portable::manifest_of(&set));
+}
+
+fn spec_of(capture: &Capture) -> WorkloadSpec {
+    let source = json!({"member": "bergen", "helmRelease": "wiki"});
+    let spec = json!({"manifests": capture.manifests, "placement": {"mode": "Single"}, "source": source, "data": {"driver": "Volumes"}});
+    let mut spec: WorkloadSpec = serde_json::from_value(spec).unwrap();
+    spec.choose_edition(None, Level::NEWEST);
+    spec
+}
+
+#[test]
+fn the_claims_that_a_stateful_set_keeps_after_scaling_down_are_still_copied() {
+    let copied = |when_scaled: &str| {
+        let set = json!({
+            "replicas": 1, "template": {"spec": {"containers": []}}, "persistentVolumeClaimRetentionPolicy": {"whenScaled": when_scaled},
+            "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": "1Gi"}}}}],
+        });
+        let mut selection = Selection::default();
+        selection.add(live("apps/v1", "StatefulSet", "db", &set));
+        selection.copy_idle_claims(
+            ["data-db-0", "data-db-2", "data-other-1"]
+                .map(String::from)
+                .into(),
+        );
+        let spec = spec_of(&selection.capture_whole());
+        (spec.copied_claims(), spec.level() == Level::KEPT_COPIES)
+    };
+    assert_eq!(
+        copied("Retain"),
+        (vec!["data-db-0".to_owned(), "data-db-2".to_owned()], true)
+    );
+    assert_eq!(copied("Delete"), (vec!["data-db-0".to_owned()], false));
+}
+
+#[test]
+fn a_custom_object_with_a_pod_template_stays_behind_and_the_hold_covers_its_pods_and_the_hooks() {
+    let template = json!({"metadata": {"labels": {"app": "worker"}}, "spec": {"containers": [{"image": "worker"}]}});
+    let mut selection = Selection::default();
+    selection.add(deployment(1));
+    selection.add(live(
+        "keda.sh/v1alpha1",
+        "ScaledJob",
+        "mail",
+        &json!({"jobTargetRef": {"template": template}}),
+    ));
+    assert_eq!(selection.leave_owners_behind(&BTreeSet::new()).len(), 1);
+    let hold = Hold::of_release(&spec_of(&selection.capture_whole()));
+    assert!(hold.covers(&template));
+    let task = |metadata: Value| hold.covers_task(&json!({"metadata": metadata}));
+    assert!(task(
+        json!({"ownerReferences": [{"kind": "ScaledJob", "name": "mail"}]})
+    ));
+    let hook = json!({"argocd.argoproj.io/hook": "PreSync"});
+    assert!(task(json!({"annotations": hook})));
+    assert!(task(
+        json!({"annotations": hook, "labels": {"app.kubernetes.io/instance": "wiki"}})
+    ));
+    assert!(!task(
+        json!({"annotations": hook, "labels": {"app.kubernetes.io/instance": "blog"}})
+    ));
+    assert!(!task(json!({"name": "backup"})));
 }

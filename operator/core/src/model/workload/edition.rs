@@ -1,8 +1,9 @@
-//! The edition of a specification: whether the rules of level 3, 4 or 5 apply to it.
+//! The edition of a specification: whether the rules of level 3, 4, 5 or 6 apply to it.
 //!
 //! The rules of level 3 tie replicas to their Services, divide KEDA's limits, give external resources to one host and skip hooks. The
 //! rules of level 4 are about jobs. By the rules of level 5, a `Single` has any number of pods, each set of its volumes has a mover, and
-//! a source may have fences. A specification gets an edition with its first edit at that level, and only if a rule concerns it, so
+//! a source may have fences. Level 6 also copies the idle claims of a `StatefulSet`.
+//! A specification gets an edition with its first edit at that level, and only if a rule concerns it, so
 //! older operators can still host all other workloads.
 
 use std::borrow::Cow;
@@ -32,6 +33,9 @@ impl WorkloadSpec {
         }
         if self.gets_whole_edition(stored, level) {
             self.edition = Level::WHOLE_RELEASES;
+        }
+        if level >= Level::KEPT_COPIES && self.has_idle_claims() {
+            self.edition = Level::KEPT_COPIES;
         }
     }
 

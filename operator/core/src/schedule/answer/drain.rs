@@ -10,7 +10,7 @@ use crate::{
     id::{MemberName, WorkloadKey},
     report::{PlacementPhase, PlacementReport},
     schedule::{eligible::rooms::Rooms, planner::Planner, soft_state::SoftState},
-    state::State,
+    state::{Removal, State},
     workload::Mode,
 };
 
@@ -35,8 +35,14 @@ pub fn drain(state: &State, soft: SoftState<'_>, member: &MemberName) -> Option<
     let scheduling = state.members.get(member)?.attributes.scheduling;
     let capacities = Rooms::settled(state, soft.capacities);
     let settled = soft.settled(&capacities);
-    let (runs, stops) = (state.placements.at(member), state.removals.at(member));
-    let all: BTreeSet<_> = runs.chain(stops).collect();
+    let is_kept = |key| {
+        state
+            .removals
+            .get(key, member)
+            .is_some_and(Removal::keeps_copy)
+    };
+    let stops = state.removals.at(member).filter(|key| !is_kept(key));
+    let all: BTreeSet<_> = state.placements.at(member).chain(stops).collect();
     let report = |key: &WorkloadKey, host: &MemberName| Some(&**soft.reports?.get(key, host)?);
     let left = all.iter().take(MAX_LISTED).map(|key| {
         let waits = if state.placements.get(key, member).is_some() {

@@ -349,7 +349,7 @@ fn living_source(context: &WorkloadContext<'_>, lineage: &Lineage) -> Option<Str
     let (follower, copy) = copies(context)
         .into_iter()
         .find(|(name, copy)| copy.reaches_primary && context.view.holds_lease(name))?;
-    if !context.workload.spec.has_fences() {
+    if !context.workload.is_fenced_in(source) {
         let remedy = tenure::how_to_fail_over(context);
         return Some(format!(
             "{source} is lost and may still run it, because {follower} still reaches its volumes: {remedy}"

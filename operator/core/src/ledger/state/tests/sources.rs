@@ -52,7 +52,7 @@ pub(super) fn sourced(member: &str) -> WorkloadSpec {
     spec
 }
 
-fn put(ledger: &Ledger, spec: WorkloadSpec) -> Command {
+pub(super) fn put(ledger: &Ledger, spec: WorkloadSpec) -> Command {
     let key = workload(WEB);
     let base = ledger
         .state

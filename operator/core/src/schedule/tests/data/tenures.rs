@@ -115,6 +115,19 @@ fn an_unfenced_primary_stays_while_a_follower_reaches_it() {
 }
 
 #[test]
+fn a_source_counts_as_unfenced_until_it_has_confirmed_its_fences() {
+    let federation = Federation::with_followers();
+    let mut row = federation.state.workloads.get(&key()).unwrap().clone();
+    let mut spec = row.spec.as_ref().clone();
+    spec.source = serde_json::from_value(serde_json::json!({"member": host()})).unwrap();
+    (spec.failover.fencing, spec.failover.hard_stop) = (crate::workload::FencedBy::Sidecar, true);
+    (row.spec, row.longest_grace) = (spec.into(), 30);
+    assert!(!row.is_fenced_in(&host()) && row.is_fenced_in(&"acme-2".parse().unwrap()));
+    row.longest_grace = 0;
+    assert!(row.is_fenced_in(&host()));
+}
+
+#[test]
 fn the_successor_waits_for_the_patience_and_then_for_the_stop() {
     let mut federation = Federation::with_followers();
     federation.set_patience(Some(9));
