@@ -70,6 +70,19 @@ pub const UNPREPARED: &str = "Unprepared";
 
 /// The reason of [`PROTECTED`] until a new source has handed the application to its tool.
 pub const TAKING_OVER: &str = "TakingOver";
+
+/// The reason of [`PROTECTED`] until a source has made its missing objects again.
+pub const RESTORING: &str = "Restoring";
+
+/// The reason of [`PROTECTED`] while a claim of the primary is deleted or replaced in its source.
+pub const DATA_LOST: &str = "DataLost";
+
+/// The reason of a workload that waits because a deleted workload of its name has a kept copy.
+pub const COPY_KEPT: &str = "CopyKept";
+
+/// A condition of the `Federation` that exists while deleted workloads of this owner have kept copies, or this member keeps a copy. Its
+/// message has a line for each copy.
+pub const KEPT_COPIES: &str = "KeptCopies";
 /// The reason of [`PROTECTED`] while the application runs an older version than an upgrade in its source has begun to deploy.
 pub const UPGRADE_INTERRUPTED: &str = "UpgradeInterrupted";
 /// The reason of [`PROTECTED`] from a failed rehearsal until a rehearsal passes.

@@ -144,6 +144,12 @@ pub const VOTE_INFIX: &str = ".hanse.dev/";
 
 /// Annotation on the `Federation`, followed by a member's name: that member erases the claims of the deleted workload `NAMESPACE/NAME`.
 pub const ERASE_PREFIX: &str = "erase.hanse.dev/";
+
+/// Annotation on the `Federation`: brings back the deleted workload `NAMESPACE/NAME` from its kept copy.
+pub const RESTORE_ANNOTATION: &str = "hanse.dev/restore-workload";
+
+/// Annotation on the claims and Secrets of a kept copy: the time at which their host deletes them.
+pub const KEPT_UNTIL_ANNOTATION: &str = "hanse.dev/kept-until";
 /// The value of that annotation that takes the vote back.
 pub const VOTE_WITHDRAWN: &str = "false";
 /// The beginning of the value with which the operator answers a vote that the ledger rejected.

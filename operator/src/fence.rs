@@ -66,31 +66,26 @@ pub async fn run(arguments: FenceArguments) -> anyhow::Result<()> {
         .filter(|_| !arguments.once);
     let operators = Operators {
         client: client.build()?,
-        addresses: Addresses::default(),
+        addresses: Addresses::numeric(&arguments.ask),
         name: pod.map(|pod| fence_name(&pod, geteuid().as_raw().into())),
         fence: Mutex::new(Fence::new(arguments.grace, FIRST_ANSWER_WITHIN)),
         started: Instant::now(),
         arguments,
     };
     if operators.arguments.once {
+        // A resolver that does not answer would outlast the probe's timeout.
+        if operators.ask_any().await.is_ok() {
+            return Ok(());
+        }
         operators.find().await;
-        let addresses = operators.addresses.known();
-        ensure!(
-            !addresses.is_empty(),
-            "it is not known where the operators of this member are"
-        );
-        return select_ok(
-            addresses
-                .into_iter()
-                .map(|address| operators.ask(address).boxed()),
-        )
-        .await
-        .map(drop);
+        return operators.ask_any().await;
     }
     others()?;
     pause::start().context("failed to start a thread")?;
     let asking = async {
-        operators.find().await;
+        if operators.addresses.known().is_empty() {
+            operators.find().await;
+        }
         tokio::join!(keep_finding(&operators), keep_asking(&operators))
     };
     tokio::join!(asking, guard(&operators.fence, operators.started));
@@ -113,6 +108,19 @@ impl Operators {
     /// Looks up where they are.
     async fn find(&self) {
         self.addresses.look_up(&self.arguments.ask).await;
+    }
+
+    /// Asks all known operators, until one of them gives a pass.
+    async fn ask_any(&self) -> anyhow::Result<()> {
+        let addresses = self.addresses.known();
+        ensure!(
+            !addresses.is_empty(),
+            "it is not known where the operators of this member are"
+        );
+        let questions = addresses
+            .into_iter()
+            .map(|address| self.ask(address).boxed());
+        select_ok(questions).await.map(drop)
     }
 
     /// Asks one operator, and takes its answer over. Returns when the next question is due.
@@ -167,6 +175,17 @@ struct Addresses {
 }
 
 impl Addresses {
+    /// The addresses among `names` that need no DNS.
+    fn numeric(names: &[String]) -> Self {
+        let parsed = names
+            .iter()
+            .filter_map(|name| Some((name.clone(), vec![name.parse().ok()?])));
+        Self {
+            found: Mutex::new(parsed.collect()),
+            failures: Mutex::default(),
+        }
+    }
+
     fn known(&self) -> Vec<SocketAddr> {
         self.found.lock().values().flatten().copied().collect()
     }

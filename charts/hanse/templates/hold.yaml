@@ -51,6 +51,22 @@ spec:
       expression: "params.data[?'admits'].orValue('') == 'Fenced'"
     - name: annotations
       expression: "has(object.metadata.annotations) ? object.metadata.annotations : {}"
+    # Only a closed hold has the key `release`. A hook that names another release passes.
+    - name: isHook
+      expression: >-
+        'release' in params.data && ['helm.sh/hook', 'argocd.argoproj.io/hook'].exists(name, name in variables.annotations) &&
+        (params.data.release == '' || params.data.release ==
+        variables.labels[?'app.kubernetes.io/instance'].or(variables.labels[?'release']).orValue(params.data.release))
+    - name: isTask
+      expression: >-
+        !variables.isDatabase && (variables.isHook ||
+        variables.job != '' && variables.job in params.data[?'jobs'].orValue('').split(',') ||
+        object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind + '/' + owner.name in params.data[?'makers'].orValue('').split(',')))
+    - name: mountsALostClaim
+      expression: >-
+        variables.isPod && 'lost' in params.data && !('hanse.dev/data' in variables.labels) && has(dyn(object.spec).volumes) &&
+        dyn(object.spec).volumes.exists(volume,
+        has(volume.persistentVolumeClaim) && volume.persistentVolumeClaim.claimName in params.data.lost.split(','))
     - name: needsAdditions
       expression: >-
         request.name == variables.database && 'fenced' in params.data &&
@@ -68,18 +84,23 @@ spec:
         !variables.isDatabase ||
         !('hanse.dev/database-request' in variables.annotations) && (!variables.needsAdditions || variables.hasAdditions)
       reason: Forbidden
-      message: This Cluster needs its role from Hanse's webhook. Check Hanse's operators, and the label hanse.dev/source of the namespace
+      message: This Cluster needs its role from Hanse's webhook. Check Hanse's operators
     # A pod with the label hanse.dev/hold is the operator's test.
-    - expression: "!('hanse.dev/hold' in variables.labels) && (!variables.isCovered || variables.admitsFenced)"
+    - expression: "!('hanse.dev/hold' in variables.labels) && !variables.isTask && (!variables.isCovered || variables.admitsFenced)"
       reason: Forbidden
       message: Hanse holds this pod
       messageExpression: >-
         'Hanse holds this pod, because another cluster may run the workload: kubectl get fwl ' + params.data.workload
+    - expression: "!variables.mountsALostClaim"
+      reason: Forbidden
+      message: This pod would start without its data
+      messageExpression: >-
+        'This pod would start without its data, because its claim was deleted: kubectl get fwl ' + params.data.workload
     - expression: >-
         !variables.isPod || !variables.isCovered || !variables.admitsFenced ||
         has(dyn(object.spec).initContainers) && dyn(object.spec).initContainers.exists(container, container.name == 'hanse-fence')
       reason: Forbidden
-      message: This pod needs a fence from Hanse's webhook. Check Hanse's operators, and the label hanse.dev/source of the namespace
+      message: This pod needs a fence from Hanse's webhook. Check Hanse's operators
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

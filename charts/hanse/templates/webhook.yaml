@@ -7,7 +7,9 @@ metadata:
   labels:
     {{- include "hanse.labels" . | nindent 4 }}
 webhooks:
-  - name: fence.hanse.dev
+  {{- /* The second webhook serves a namespace whose administrator's label was pruned. The operator keeps hanse.dev/fences itself. */}}
+  {{- range $name := list "fence" "held" }}
+  - name: {{ $name }}.hanse.dev
     admissionReviewVersions: [v1]
     sideEffects: None
     failurePolicy: Ignore
@@ -15,10 +17,17 @@ webhooks:
     # Another webhook may add a container whose user needs a fence of its own.
     reinvocationPolicy: IfNeeded
     clientConfig:
-      service: {name: {{ include "hanse.fullname" . }}-fence, namespace: {{ .Release.Namespace }}, port: 443}
+      service: {name: {{ include "hanse.fullname" $ }}-fence, namespace: {{ $.Release.Namespace }}, port: 443}
     namespaceSelector:
+      {{- if eq $name "fence" }}
       matchLabels: {hanse.dev/source: allowed}
+      {{- else }}
+      matchExpressions:
+        - {key: hanse.dev/fences, operator: Exists}
+        - {key: hanse.dev/source, operator: NotIn, values: [allowed]}
+      {{- end }}
     rules:
       - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
       - {apiGroups: [postgresql.cnpg.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [clusters]}
+  {{- end }}
 {{- end }}

@@ -171,6 +171,28 @@ pub(crate) async fn resync(
     carry_out(&workload, plan, &resync.common, streams).await
 }
 
+/// Starts the copy in `member` without a question, because the primary has lost its data.
+pub(crate) async fn start_copy(
+    client: Client,
+    (namespace, name): (&str, &str),
+    member: &str,
+    streams: &mut Streams<'_>,
+) -> Result<(), Failure> {
+    let workload = Workload::read(client, Some(namespace), name).await?;
+    let common = Common {
+        workload: name.to_owned(),
+        yes: true,
+        timeout: Duration::from_mins(5),
+    };
+    carry_out(
+        &workload,
+        plan::promote(&workload.status, member),
+        &common,
+        streams,
+    )
+    .await
+}
+
 async fn carry_out(
     workload: &Workload,
     plan: Result<Plan, String>,

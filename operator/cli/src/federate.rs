@@ -2,6 +2,7 @@
 
 mod advice;
 mod find;
+mod restore;
 mod take_over;
 
 use clap::Args;
@@ -59,6 +60,11 @@ pub(crate) struct Federate {
     /// restart once. The former source becomes a follower.
     #[arg(long, conflicts_with_all = ["helm_release", "selector", "host", "failover_after", "restart", "owners"])]
     take_over: bool,
+    /// Bring the workload NAME back in this cluster, its source, after a mistake. Deleted or replaced objects and Secrets return as they
+    /// were last captured, and lost data returns from another member's copy. It also works after the deletion of the namespace or the
+    /// workload, while a member keeps a copy.
+    #[arg(long, conflicts_with_all = ["helm_release", "selector", "host", "failover_after", "restart", "owners", "take_over"])]
+    restore: bool,
 }
 
 fn label(text: &str) -> Result<(String, String), &'static str> {
@@ -83,6 +89,15 @@ pub(crate) async fn run(
         .await?
         .status
         .unwrap_or_default();
+    if federate.restore {
+        return Box::pin(restore::run(
+            client,
+            (namespace, &federate.name),
+            &status,
+            streams,
+        ))
+        .await;
+    }
     if federate.take_over {
         return Box::pin(take_over::run(
             client,

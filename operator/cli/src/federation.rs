@@ -7,7 +7,7 @@ use hanse_core::level::Level;
 use hanse_crds::{
     Condition, FederatedWorkload, Federation, FederationStatus, Member,
     condition::{READY, REVOKED},
-    names::{FEDERATION_NAME, MIRRORED_LABEL},
+    names::{FEDERATION_NAME, MIRRORED_LABEL, VOTE_REJECTED},
 };
 use http::{Request, header::DATE};
 use k8s_openapi::jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
@@ -21,7 +21,10 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::failure::{Asked, Failure};
+use crate::{
+    failure::{Asked, Failure},
+    prose::clean,
+};
 
 /// For one request. A working API server answers a list in a second.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -221,4 +224,35 @@ where
     // Answered from the API server's cache, in the order of namespace and name.
     let parameters = ListParams::default().match_any();
     Ok(answer(asked, api.list(&parameters)).await?.items)
+}
+
+/// Sends a request about a deleted workload in an annotation of the `Federation`, and waits for the ledger's answer.
+pub(crate) async fn request(
+    client: &Client,
+    annotation: &str,
+    value: &str,
+    within: Duration,
+) -> Result<(), Failure> {
+    annotate(client, annotation, Some(value)).await?;
+    let api: Api<Federation> = Api::all(client.clone());
+    let answer = watch(
+        &api,
+        FEDERATION_NAME,
+        Asked::of("watch", FEDERATIONS),
+        |federation| match federation?.annotations().get(annotation) {
+            Some(request) => request
+                .strip_prefix(VOTE_REJECTED)
+                .map(|why| Err(clean(why))),
+            None => Some(Ok(())),
+        },
+    );
+    let answer = timeout(within, answer).await;
+    // An operator that returns later must not act on it.
+    annotate(client, annotation, None).await?;
+    let answer = answer.map_err(|_| Failure::TimedOut {
+        what: "the ledger has not answered".into(),
+        after: within,
+        hint: "The request is withdrawn. Is there a quorum? kubectl hanse status".into(),
+    })?;
+    answer?.map_err(|reason| Failure::Refused { reason })
 }

@@ -28,6 +28,7 @@ mod divergence;
 mod drill;
 mod federation;
 mod grants;
+mod kept;
 mod member;
 mod number;
 mod policy;

@@ -49,6 +49,7 @@ mod apply;
 mod build;
 mod bundles;
 mod data;
+mod fence_address;
 #[cfg(test)]
 mod fixture;
 mod follow;

@@ -100,11 +100,18 @@ fn record(store: &mut Store, copy: Older, epoch: u64) -> Result<()> {
     })
 }
 
-/// Whether the volumes were a primary's, which proves to a new store that a rewind is over.
-fn have_served(volumes: &Path) -> Result<bool> {
+/// Whether an order is not meant for volumes with a new store: they have served since, or they belong to a set that is newer than the
+/// order, and never were a copy.
+fn are_past_the_order(volumes: &Path) -> Result<bool> {
     let volumes = volume::list(volumes)?;
-    let mut markers = volumes.iter().filter_map(|volume| volume.marker.as_ref());
-    Ok(markers.any(|marker| marker.content == Content::Ahead))
+    let markers: Vec<_> = volumes
+        .iter()
+        .filter_map(|volume| volume.marker.as_ref())
+        .collect();
+    Ok(markers.is_empty()
+        || markers
+            .iter()
+            .any(|marker| marker.content == Content::Ahead))
 }
 
 /// Makes the volumes equal to an older copy, unless this order was carried out. The volumes keep their position, and the
@@ -115,7 +122,7 @@ pub(crate) fn rewind(paths: &Paths, order: Rewind) -> Result<()> {
     if state.rewound == Some(order.epoch) {
         return Ok(());
     }
-    if state.identity.is_none() && have_served(&paths.volumes)? {
+    if state.identity.is_none() && are_past_the_order(&paths.volumes)? {
         return store.update(|state| state.rewound = Some(order.epoch));
     }
     let distance = |copy: &&Older| copy.listed.as_of.abs_diff(order.as_of);

@@ -9,9 +9,15 @@
     reason = "only the executable starts the webhook, so it never runs in the simulator"
 )]
 
-use std::{convert::Infallible, net::Ipv6Addr, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    net::{IpAddr, Ipv6Addr},
+    sync::Arc,
+    time::Duration,
+};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use axum::body::{Body, to_bytes};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use hanse_core::id::OwnerName;
@@ -44,6 +50,15 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pods that are admitted at once. Further connections wait.
 const MAX_CONNECTIONS: usize = 64;
 
+/// Any pod can connect, so one address gets a quarter of the seats. A pod with two addresses leaves half of them.
+const SEATS_OF_ONE_ADDRESS: usize = MAX_CONNECTIONS / 4;
+
+/// The connections that are served or wait for a seat: half of the usual limit of 1,024 open files.
+const MAX_OPEN: usize = 512;
+
+/// One address gets a quarter of these too. Its further connections are closed.
+const OPEN_OF_ONE_ADDRESS: usize = MAX_OPEN / 4;
+
 /// The API server's limit for a request, with room for the review around the pod.
 const MAX_REVIEW_BYTES: usize = 4 << 20;
 
@@ -54,6 +69,22 @@ const PUBLISH_EVERY: Duration = Duration::from_secs(5);
 const MAX_CERTIFICATES: usize = 4;
 
 const PEM_END: &str = "-----END CERTIFICATE-----\n";
+
+/// The seats of each address that has connections. Each connection holds a reference to them.
+#[derive(Default)]
+struct Shares(BTreeMap<IpAddr, Arc<Semaphore>>);
+
+impl Shares {
+    /// The seats for a new connection; `None` if its address has too many connections.
+    fn admit(&mut self, address: IpAddr) -> Option<Arc<Semaphore>> {
+        self.0.retain(|_, share| Arc::strong_count(share) > 1);
+        let share = self
+            .0
+            .entry(address)
+            .or_insert_with(|| Arc::new(Semaphore::new(SEATS_OF_ONE_ADDRESS)));
+        (Arc::strong_count(share) <= OPEN_OF_ONE_ADDRESS).then(|| share.clone())
+    }
+}
 
 /// The webhook of one operator.
 #[non_exhaustive]
@@ -137,22 +168,21 @@ impl AdmissionWebhook {
 
     async fn publish(&self, certificate: &str) -> Result<()> {
         let found = bounded(self.configurations().get(&self.configuration)).await?;
-        let webhook = found
-            .webhooks
-            .iter()
-            .flatten()
-            .next()
-            .context("it has no webhook")?;
-        let bundle = webhook.client_config.ca_bundle.clone().unwrap_or_default();
-        let Some(bundle) = with_certificate(&String::from_utf8_lossy(&bundle.0), certificate)
-        else {
+        let webhooks = found.webhooks.unwrap_or_default();
+        ensure!(!webhooks.is_empty(), "it has no webhook");
+        let mut outdated = Vec::new();
+        for webhook in webhooks {
+            let bundle = webhook.client_config.ca_bundle.unwrap_or_default();
+            if let Some(bundle) = with_certificate(&String::from_utf8_lossy(&bundle.0), certificate)
+            {
+                outdated.push(json!({"name": webhook.name, "clientConfig": {"caBundle": ByteString(bundle.into_bytes())}}));
+            }
+        }
+        if outdated.is_empty() {
             return Ok(());
-        };
+        }
         // The version keeps the other operator's change.
-        let patch = json!({
-            "metadata": {"resourceVersion": found.metadata.resource_version},
-            "webhooks": [{"name": webhook.name, "clientConfig": {"caBundle": ByteString(bundle.into_bytes())}}],
-        });
+        let patch = json!({"metadata": {"resourceVersion": found.metadata.resource_version}, "webhooks": outdated});
         bounded(self.configurations().patch(
             &self.configuration,
             &merging(),
@@ -168,14 +198,22 @@ impl AdmissionWebhook {
         tls: TlsAcceptor,
     ) -> Result<Infallible> {
         let seats = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        let (open, mut shares) = (Arc::new(Semaphore::new(MAX_OPEN)), Shares::default());
         loop {
-            let seat = seats.clone().acquire_owned().await?;
-            let (stream, _) = listener.accept().await?;
-            let (webhook, tls) = (self.clone(), tls.clone());
+            let place = open.clone().acquire_owned().await?;
+            let (stream, peer) = listener.accept().await?;
+            let Some(share) = shares.admit(peer.ip()) else {
+                continue;
+            };
+            let (webhook, tls, seats) = (self.clone(), tls.clone(), seats.clone());
             tokio::spawn(async move {
+                let seated = async {
+                    let _seat = (share.acquire().await?, seats.acquire().await?);
+                    webhook.converse(stream, tls).await
+                };
                 // The API server logs a call that fails.
-                _ = timeout(CONNECTION_TIMEOUT, webhook.converse(stream, tls)).await;
-                drop(seat);
+                _ = timeout(CONNECTION_TIMEOUT, seated).await;
+                drop(place);
             });
         }
     }
@@ -219,6 +257,22 @@ fn with_certificate(bundle: &str, certificate: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_address_with_too_many_connections_keeps_no_other_address_out() {
+        let (pod, api_server) = (IpAddr::from([127, 0, 0, 2]), IpAddr::from([127, 0, 0, 3]));
+        let mut shares = Shares::default();
+        let held: Vec<_> = (0..MAX_OPEN).filter_map(|_| shares.admit(pod)).collect();
+        assert_eq!(held.len(), OPEN_OF_ONE_ADDRESS);
+        held[0].forget_permits(SEATS_OF_ONE_ADDRESS);
+        let mut seats = |address| shares.admit(address).map(|share| share.available_permits());
+        assert_eq!(
+            [seats(pod), seats(api_server)],
+            [None, Some(SEATS_OF_ONE_ADDRESS)]
+        );
+        drop(held);
+        assert_eq!(seats(pod), Some(SEATS_OF_ONE_ADDRESS));
+    }
 
     #[test]
     fn a_bundle_has_the_newest_certificates_once() {

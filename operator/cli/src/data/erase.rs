@@ -1,28 +1,24 @@
-//! `kubectl hanse erase`: has another owner's cluster delete the claims that a deleted workload left there.
+//! `kubectl hanse erase`: has a member delete the claims and Secrets that a deleted workload left there.
 
 use std::time::Duration;
 
 use clap::Args;
-use hanse_crds::{
-    Federation,
-    names::{ERASE_PREFIX, FEDERATION_NAME, VOTE_REJECTED},
-};
-use kube::{Api, Client, ResourceExt as _};
-use tokio::time::timeout;
+use hanse_crds::names::ERASE_PREFIX;
+use kube::Client;
 
 use crate::{
     confirm::confirm,
-    failure::{Asked, Failure},
-    federation::{self, FEDERATIONS},
+    failure::Failure,
+    federation,
     output::Streams,
     parsers::{dns_label, duration},
-    prose::clean,
     question,
 };
 
-/// Delete the data that a deleted workload left in another owner's cluster.
+/// Delete the data that a deleted workload left in a member.
 ///
-/// The Event `CopiesStay` of the deletion names the members. The member deletes the workload's claims, with all older copies.
+/// `kubectl hanse status` lists the kept copies, and the Event `CopiesStay` of the deletion names each member that may have claims. The
+/// member deletes the workload's claims with all older copies, and its kept Secrets.
 #[derive(Debug, Args)]
 pub(crate) struct Erase {
     /// Name of the deleted `FederatedWorkload`, or NAMESPACE/NAME. The namespace defaults to --namespace, then to the context's.
@@ -52,28 +48,7 @@ pub(crate) async fn erase(
     );
     confirm(&question, erase.yes, streams)?;
     let annotation = format!("{ERASE_PREFIX}{member}");
-    federation::annotate(&client, &annotation, Some(&workload)).await?;
-    let api: Api<Federation> = Api::all(client.clone());
-    let answer = federation::watch(
-        &api,
-        FEDERATION_NAME,
-        Asked::of("watch", FEDERATIONS),
-        |federation| match federation?.annotations().get(&annotation) {
-            Some(request) => request
-                .strip_prefix(VOTE_REJECTED)
-                .map(|why| Err(clean(why))),
-            None => Some(Ok(())),
-        },
-    );
-    let answer = timeout(erase.timeout, answer).await;
-    // An operator that returns later must not act on it.
-    federation::annotate(&client, &annotation, None).await?;
-    let answer = answer.map_err(|_| Failure::TimedOut {
-        what: "the ledger has not answered".into(),
-        after: erase.timeout,
-        hint: "The request is withdrawn. Is there a quorum? kubectl hanse status".into(),
-    })?;
-    answer?.map_err(|reason| Failure::Refused { reason })?;
+    federation::request(&client, &annotation, &workload, erase.timeout).await?;
     streams.answer_line(&format!(
         "{member} has the order to delete the claims of {workload}"
     ))

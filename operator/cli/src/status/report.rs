@@ -1,9 +1,9 @@
 //! What `-o json` prints and what the screen shows: the objects and the findings about them.
 
 use hanse_crds::{
-    Condition, ConditionStatus, DrillStatus, Exclusion, FailoverStatus, FederatedWorkload, Fencing,
-    Lease, Member, PlacementMode, PlacementState, PlacementStatus, RolloutPhase, RolloutStatus,
-    StandbyStatus, Survives,
+    Condition, ConditionStatus, CopyState, DrillStatus, Exclusion, FailoverStatus,
+    FederatedWorkload, Fencing, Lease, Member, PlacementMode, PlacementState, PlacementStatus,
+    RolloutPhase, RolloutStatus, StandbyStatus, Survives,
     condition::{
         COMPLIANT, DELETED_ELSEWHERE, PLACED, PROGRESSING, PROTECTED, READY, RECOVERING, STALLED,
         SURVIVABLE,
@@ -39,6 +39,9 @@ pub(super) struct Report {
     /// Members whose lease does not hold, except those that were revoked.
     pub(super) lost_members: Vec<LostMember>,
     pub(super) workloads: Vec<WorkloadRow>,
+    /// The copies that outlive deleted workloads, each in words.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) kept_copies: Vec<String>,
 }
 
 #[derive(Debug, Default, PartialEq, Serialize)]
@@ -118,14 +121,25 @@ impl Report {
         }: Objects,
         now: Timestamp,
     ) -> Self {
+        let conditions = federation
+            .status
+            .iter()
+            .flat_map(|status| &status.conditions);
+        let kept = conditions.filter(|row| row.type_ == hanse_crds::condition::KEPT_COPIES);
+        let kept_copies = kept
+            .flat_map(|row| row.message.lines())
+            .map(clean)
+            .collect();
         let federation = FederationRow::of(federation, &members, now);
         let lost_members = lost(&members);
+        let lagging: Vec<_> = workloads.iter().flat_map(lagging_copies).collect();
         let workloads: Vec<WorkloadRow> = workloads
             .iter()
             .map(|workload| WorkloadRow::of(workload, now))
             .collect();
         let mut findings = federation.findings(&lost_members);
         findings.extend(workloads.iter().filter_map(WorkloadRow::finding));
+        findings.extend(lagging);
         findings.extend(lost_members.iter().map(LostMember::finding));
         // Stable: within a degree of badness the quorum comes first, then workloads, then members.
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.safety));
@@ -137,6 +151,7 @@ impl Report {
             members: MemberCounts::of(&members),
             lost_members,
             workloads,
+            kept_copies,
         }
     }
 }
@@ -173,6 +188,31 @@ fn lost(members: &[Member]) -> Vec<LostMember> {
             .and_then(|status| status.lease_transition_time.clone()),
     })
     .collect()
+}
+
+/// A follower that is behind is no successor, whatever the other followers are.
+fn lagging_copies(workload: &FederatedWorkload) -> impl Iterator<Item = Finding> {
+    let data = workload
+        .status
+        .iter()
+        .filter_map(|status| status.data.as_ref());
+    let copies = data.flat_map(|data| &data.copies);
+    copies
+        .filter(|copy| copy.state == CopyState::Behind)
+        .map(|copy| {
+            let (namespace, name) = (
+                workload.namespace().unwrap_or_default(),
+                workload.name_any(),
+            );
+            let message = format!(
+                "{namespace}/{name} has a copy in {} that is older than `data.maxLoss`: {}",
+                copy.member, copy.message
+            );
+            Finding {
+                safety: Safety::AtRisk,
+                message: clean(message.trim_end_matches(": ")),
+            }
+        })
 }
 
 fn pin_of(workload: &FederatedWorkload) -> Option<String> {
@@ -420,6 +460,28 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_follower_that_is_behind_is_a_finding_beside_a_current_follower() {
+        let copies = json!([
+            {"member": "beta", "state": "Current", "epoch": 2},
+            {"member": "coop", "state": "Behind", "epoch": 1, "message": "it does not stream"},
+        ]);
+        let data = json!({"primary": "acme", "epoch": 2, "consistency": "Transactional", "copies": copies});
+        let spec = serde_json::from_value(json!({"manifests": []})).unwrap();
+        let mut workload = FederatedWorkload::new("orders", spec);
+        workload.metadata.namespace = Some("shop".to_owned());
+        workload.status = serde_json::from_value(json!({"desired": 1, "data": data})).unwrap();
+        let message =
+            "shop/orders has a copy in coop that is older than `data.maxLoss`: it does not stream";
+        assert_eq!(
+            lagging_copies(&workload).collect::<Vec<_>>(),
+            [Finding {
+                safety: Safety::AtRisk,
+                message: message.to_owned()
+            }]
+        );
+    }
 
     #[test]
     fn an_edit_or_a_move_is_failing_only_after_a_fault_or_five_minutes() {

@@ -30,9 +30,23 @@ pub(super) fn render(report: &Report, now: Timestamp, paint: Paint) -> String {
         verdict(report, paint),
         federation(&report.federation, paint) + &requests(&report.federation),
         members(&report.members, &report.lost_members, now, paint),
-        workloads(&report.workloads, paint),
+        workloads(&report.workloads, paint) + &kept_copies(report),
     ]
     .join("\n")
+}
+
+fn kept_copies(report: &Report) -> String {
+    if report.kept_copies.is_empty() {
+        return String::new();
+    }
+    let lines: String = report
+        .kept_copies
+        .iter()
+        .map(|line| wrap("  - ", line, WIDTH))
+        .collect();
+    format!(
+        "\nKept copies of deleted workloads: see `kubectl hanse federate --restore` and `kubectl hanse erase`\n{lines}"
+    )
 }
 
 fn requests(row: &FederationRow) -> String {

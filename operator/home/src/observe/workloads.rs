@@ -62,7 +62,7 @@ use self::{
     guest_namespaces::GuestNamespaces,
     memory::Memories,
     readers::CircleReaders,
-    round::{Round, RoundError, Step},
+    round::{Round, RoundError, Step, removal::is_orphaned},
     sealing::Sealing,
     spec::copied_spec,
 };
@@ -278,8 +278,12 @@ impl Observer<'_> {
             && written.deleting
             && written.guarded
         {
-            let is_home = owned.home == self.cluster.member;
-            written.evicted = eviction(self.cluster, key, is_home).await?;
+            // A primary outside the source runs on as a workload, from which the source can be restored.
+            let outlives = !owned.removed
+                && owned.runs_outside_source()
+                && !object_here.is_some_and(is_orphaned);
+            let ends_here = owned.home == self.cluster.member && !outlives;
+            written.evicted = eviction(self.cluster, key, ends_here).await?;
         }
         let round = Round {
             cluster: self.cluster,
@@ -484,14 +488,15 @@ impl Observer<'_> {
 async fn eviction(
     cluster: &Cluster,
     key: &WorkloadKey,
-    is_home: bool,
+    ends_with_namespace: bool,
 ) -> Result<Option<Eviction>, CallError> {
     let definitions: Api<CustomResourceDefinition> = Api::all(cluster.client.clone());
     if is_deleted(&definitions, FederatedWorkload::crd_name()).await? {
         return Ok(Some(Eviction::Definition));
     }
     let namespaces: Api<Namespace> = Api::all(cluster.client.clone());
-    let goes_with_it = !is_home && is_deleted(&namespaces, key.namespace.as_str()).await?;
+    let goes_with_it =
+        !ends_with_namespace && is_deleted(&namespaces, key.namespace.as_str()).await?;
     Ok(goes_with_it.then_some(Eviction::Namespace))
 }
 

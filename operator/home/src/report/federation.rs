@@ -99,7 +99,13 @@ pub(super) fn status(
         braked(*slice, now),
         checkpoint::verified(question.assurance, *slice, now),
     ];
-    for condition in three.into_iter().chain(more) {
+    let kept = slice.and_then(|slice| super::kept::condition(slice, own, now));
+    if slice.is_some() && kept.is_none() {
+        status
+            .conditions
+            .retain(|it| it.type_ != hanse_crds::condition::KEPT_COPIES);
+    }
+    for condition in three.into_iter().chain(more).chain(kept) {
         let condition = condition.observed_at(*generation);
         set_condition(&mut status.conditions, condition);
     }

@@ -1,9 +1,9 @@
 //! The condition `Protected` of an application of which the other members lack a part. Pure.
 
-use hanse_core::{id::WorkloadKey, slice::OwnedWorkload, source::Uncaptured};
+use hanse_core::{cause::Cause, id::WorkloadKey, slice::OwnedWorkload, source::Uncaptured};
 use hanse_crds::condition::{
-    LEFT_BEHIND, PROTECTED, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TAKING_OVER, UNPREPARED,
-    UPGRADE_INTERRUPTED,
+    DATA_LOST, LEFT_BEHIND, PROTECTED, RESTORING, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING,
+    TAKING_OVER, UNPREPARED, UPGRADE_INTERRUPTED,
 };
 use k8s_openapi::jiff::Timestamp;
 
@@ -13,16 +13,25 @@ use crate::observe::Problem;
 /// The findings that a team has to see first after a failover, also while the workload has no follower.
 pub(super) fn transition(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Finding> {
     let source = &owned.spec.source.as_ref()?.member;
+    let report = owned
+        .hosts
+        .get(source)
+        .and_then(|host| host.report.as_ref());
+    let step = report.and_then(|report| report.unprepared.as_deref());
+    let step = step.map(|step| format!(": {step}")).unwrap_or_default();
     if owned.is_being_taken_over() {
-        let report = owned
-            .hosts
-            .get(source)
-            .and_then(|host| host.report.as_ref());
-        let cause = report
-            .and_then(|report| report.unprepared.as_deref())
-            .map(|cause| format!(": {cause}"));
-        let message = format!("{source} becomes the source{}", cause.unwrap_or_default());
+        let message = format!("{source} becomes the source{step}");
         return Some(Finding::new(PROTECTED, false, TAKING_OVER, message));
+    }
+    if let Some(report) =
+        report.filter(|it| it.has_cause(Cause::LostData) && !owned.runs_outside_source())
+    {
+        let message = format!("{source}: {}", report.message);
+        return Some(Finding::new(PROTECTED, false, DATA_LOST, message));
+    }
+    if owned.restore().is_some() {
+        let message = format!("{source} makes its missing objects again{step}");
+        return Some(Finding::new(PROTECTED, false, RESTORING, message));
     }
     let (upgrade, primary) = (owned.upgrade()?, &owned.lineage.as_ref()?.source);
     let (member, revision, since) = (

@@ -1,8 +1,10 @@
 //! Takes a workload out of this host, and confirms that to the ledger.
 //!
 //! [`waves`] deletes the objects in order. [`stop`] stops workloads when this member's lease ends, and [`strays`] asks the ledger for the
-//! removal of workloads that it has lost. These two run beside the rounds. [`leave`] handles the objects that outlive a deletion.
+//! removal of workloads that it has lost. These two run beside the rounds. [`leave`] and [`keep`] handle the application and the copies
+//! that outlive a deletion.
 
+mod keep;
 mod leave;
 pub(super) mod stop;
 pub(super) mod strays;
@@ -33,7 +35,10 @@ use super::{
         namespace::{self, Namespaces},
     },
     ledger::LOOK_AGAIN,
-    objects::inventory::{self, Inventory},
+    objects::{
+        claims,
+        inventory::{self, Inventory},
+    },
     source::Sources,
     status::{Reporter, findings::WATCH_FAILED},
     stores::Stores,
@@ -53,66 +58,106 @@ pub(super) struct Remover<'a> {
 impl Remover<'_> {
     /// Removes the objects that the inventory names, then confirms the removal to the ledger.
     pub(super) async fn remove(&self, key: &WorkloadKey, removal: Removal) -> Next {
-        if removal.erases {
-            return Box::pin(self.erase(key, removal)).await;
+        // The same rule in the ledger binds only an honest leader, and only the removals of a deletion always get a certificate.
+        if removal.erases && !(removal.deleted && self.may_remove(key, removal).await) {
+            return Next::Retry;
         }
-        let inventory = match self.stores.inventories.for_removal(key).await {
-            Ok(inventory) => inventory,
+        match Box::pin(self.remove_all(key, removal)).await {
+            Ok(None) => {}
+            Ok(Some(next)) => return next,
             Err(error) => {
                 self.reporter
                     .removing(key, removal.epoch, error.to_string());
                 return Next::Retry;
             }
-        };
-        if let Some(inventory) = inventory.filter(|_| !is_on(Mutation::SeeRemoval)) {
-            let federation = self.stores.ledger.slice().map(|slice| slice.federation.id);
-            let applied = federation.map(|federation| inventory.epoch_in(&federation));
-            if applied.is_none_or(|applied| applied > removal.epoch) {
-                warn!(workload = %key, "ignored a removal that is older than the running placement");
-                return Next::Done;
-            }
-            if !self.may_remove(key, removal).await {
-                return Next::Retry;
-            }
-            if let Some(other) = self.bundles.removal_awaits(key, &inventory) {
-                if self.hand_over(key, inventory).await.is_err() {
-                    return Next::Retry;
-                }
-                let pending = format!("waits for workload '{}' of its bundle", other.name);
-                self.reporter.removing(key, removal.epoch, pending);
-                return Next::After(LOOK_AGAIN);
-            }
-            if !removal.deleted && !self.confirm_completed(key, &inventory).await {
-                return Next::Retry;
-            }
-            let pending = match self.remove_objects(key, inventory, removal).await {
-                Ok(pending) => pending,
-                Err(error) => {
-                    self.reporter
-                        .removing(key, removal.epoch, error.to_string());
-                    return Next::Retry;
-                }
-            };
-            // `Cause::Other` sorts last.
-            if let Some(cause) = pending.iter().map(|wait| wait.cause).min() {
-                let messages: Vec<_> = pending.into_iter().map(|wait| wait.message).collect();
-                self.reporter
-                    .removing(key, removal.epoch, cause.with(messages.join("; ")));
-                return Next::After(WATCH_FAILED);
-            }
-            self.stores.workloads.forget(key);
-            info!(workload = %key, "removed");
         }
         self.stores.authors.forget(key);
         self.stores.uplink.permits().fences.forget(key);
         self.stores.ledger.confirm_removal(key, removal.epoch).await
     }
 
+    /// Returns when the removal goes on; `None` once nothing is left.
+    async fn remove_all(
+        &self,
+        key: &WorkloadKey,
+        removal: Removal,
+    ) -> Result<Option<Next>, CallError> {
+        let inventory = self.stores.inventories.for_removal(key).await?;
+        if let Some(inventory) = inventory.filter(|_| !is_on(Mutation::SeeRemoval)) {
+            if let Some(next) = self.remove_inventory(key, inventory, removal).await? {
+                return Ok(Some(next));
+            }
+            info!(workload = %key, "removed");
+        }
+        if removal.erases {
+            claims::erase(self.stores.objects, key).await?;
+        }
+        self.stores.workloads.forget(key);
+        Ok(None)
+    }
+
+    async fn remove_inventory(
+        &self,
+        key: &WorkloadKey,
+        mut inventory: Inventory,
+        removal: Removal,
+    ) -> Result<Option<Next>, CallError> {
+        let federation = self.stores.ledger.slice().map(|slice| slice.federation.id);
+        let applied = federation.map(|federation| inventory.epoch_in(&federation));
+        if applied.is_none_or(|applied| applied > removal.epoch) {
+            warn!(workload = %key, "ignored a removal that is older than the running placement");
+            return Ok(Some(Next::Done));
+        }
+        self.withdraw_secrets(key, &inventory).await?;
+        if !self.may_remove(key, removal).await {
+            return Ok(Some(Next::Retry));
+        }
+        if let Some(other) = self.bundles.removal_awaits(key, &inventory) {
+            self.hand_over(key, inventory).await?;
+            let pending = format!("waits for workload '{}' of its bundle", other.name);
+            self.reporter.removing(key, removal.epoch, pending);
+            return Ok(Some(Next::After(LOOK_AGAIN)));
+        }
+        if !removal.deleted && !self.confirm_completed(key, &inventory).await {
+            return Ok(Some(Next::Retry));
+        }
+        let is_former_source = Box::pin(self.sources.take_back_to_remove(
+            key,
+            &mut inventory,
+            removal.epoch,
+        ))
+        .await?;
+        if removal.keeps_copy() {
+            let kept = Box::pin(self.keep_copy(key, &mut inventory)).await?;
+            self.stores.workloads.forget(key);
+            self.note_certified(key, removal);
+            if let Some((state, pause)) = kept {
+                self.reporter.removing(key, removal.epoch, state);
+                return Ok(Some(Next::After(pause)));
+            }
+        }
+        let pending = self
+            .remove_objects(key, inventory, removal, is_former_source)
+            .await?;
+        // `Cause::Other` sorts last.
+        let Some(cause) = pending.iter().map(|wait| wait.cause).min() else {
+            return Ok(None);
+        };
+        let messages: Vec<_> = pending.into_iter().map(|wait| wait.message).collect();
+        self.reporter
+            .removing(key, removal.epoch, cause.with(messages.join("; ")));
+        Ok(Some(Next::After(WATCH_FAILED)))
+    }
+
     /// A move that keeps the claims is the leader's to decide. A deletion, and the loss of a claim, follow from commands of the owner, so
     /// most voters have to confirm them.
     async fn may_remove(&self, key: &WorkloadKey, removal: Removal) -> bool {
         let workloads = self.stores.workloads;
-        if removal.keep == Keep::Volumes && !removal.deleted
+        let has_kept_copy = self
+            .stores
+            .inventories
+            .has(key, |known| known.kept.is_some());
+        if removal.keep == Keep::Volumes && !removal.deleted && !has_kept_copy
             || workloads.with(key, |state| state.certified_removal) == Some(removal)
         {
             return true;
@@ -169,13 +214,15 @@ impl Remover<'_> {
         key: &WorkloadKey,
         mut inventory: Inventory,
         removal: Removal,
+        is_former_source: bool,
     ) -> Result<Vec<Wait>, CallError> {
-        let Removal {
-            keep,
-            moves,
-            deleted,
-            ..
-        } = removal;
+        let (deleted, moves) = (removal.deleted, removal.moves && !removal.deleted);
+        // The claims of a former source may have writes that no copy has.
+        let keep = if is_former_source {
+            Keep::Volumes
+        } else {
+            removal.keep
+        };
         self.stores.live.watch(inventory.kinds());
         let all: BTreeSet<_> = inventory.objects.keys().cloned().collect();
         self.stores.live.forget_ended(&all);
@@ -204,7 +251,9 @@ impl Remover<'_> {
             // Before the first object loses its marks: afterwards nobody knows that it was to stay.
             namespace::keep(self.stores.client, &made).await?;
         }
-        if let Some(cause) = Box::pin(self.unfence_source(key, &inventory, removal)).await? {
+        if !is_former_source
+            && let Some(cause) = Box::pin(self.unfence_source(key, &inventory, removal)).await?
+        {
             return Ok(vec![cause.into()]);
         }
         Box::pin(self.make_plain(key, &inventory, removal)).await?;
@@ -214,8 +263,15 @@ impl Remover<'_> {
         self.note_certified(key, removal);
         let Removed { mut pending, left } = removed?;
         if let Some(observed) = inventory.source.as_ref().filter(|_| pending.is_empty()) {
-            let waits = Box::pin(self.sources.leave(key, observed, removal)).await?;
-            pending.extend(waits.map(|cause| Wait::from(format!("waiting: {cause}"))));
+            if is_former_source {
+                self.sources.forget_source(key, observed).await?;
+            } else {
+                let waits = Box::pin(self.sources.leave(key, observed, removal)).await?;
+                pending.extend(waits.map(|cause| Wait::from(format!("waiting: {cause}"))));
+            }
+        }
+        if let Some(kept) = inventory.kept.as_deref().filter(|_| pending.is_empty()) {
+            self.end_copy(kept, keep).await?;
         }
         if pending.is_empty() {
             pending.extend(self.await_fences(key, removal).await?.map(Wait::from));

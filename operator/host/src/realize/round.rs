@@ -171,6 +171,9 @@ impl Rounds<'_> {
             Ok(verified) => verified,
             Err(next) => return next,
         };
+        if self.remover.resume_copy(key).await.is_err() {
+            return Next::Retry;
+        }
         self.stores.workloads.learn_rules(&verified);
         self.stores.workloads.learn_routes(&verified);
         Box::pin(self.gates.learn(&verified)).await;

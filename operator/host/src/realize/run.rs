@@ -61,6 +61,7 @@ pub fn run<'a>(
     stop: &'a CancellationToken,
 ) -> BoxFuture<'a, ()> {
     Box::pin(async move {
+        let cluster = &super::fence_address::with_cluster_ips(cluster).await;
         let agenda = &Agenda::new();
         let objects = &Objects::new(cluster.client.clone());
         let stores = Stores {

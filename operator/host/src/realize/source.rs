@@ -2,40 +2,40 @@
 //!
 //! Hanse only labels these objects, so that the watches and the gateway see them. It applies the objects of the data driver, and holds
 //! the pods of a `Single` while another member may run the workload. [`fences`] gives these pods their fences, through [`admission`].
-//! [`database`] gives a `Cluster` its role in the same way. [`takeover`] moves the source, with the [`records`] of Helm.
+//! [`trial`] proves beforehand that a fence gets its pass. [`database`] gives a `Cluster` its role in the same way. [`volumes`] notices
+//! deleted claims, and [`restore`] makes deleted objects again. [`takeover`] moves the source, with the [`records`] of Helm, and
+//! [`departure`] ends Hanse's part in it.
 
 pub(super) mod admission;
 mod database;
+mod departure;
 mod fences;
 mod records;
+mod restore;
 mod takeover;
+mod trial;
+mod volumes;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use hanse_core::{
-    data::{Role, is_mover},
+    cause::Wait,
+    data::Role,
     id::WorkloadKey,
-    source::{Admission, Hold, may_back_off},
-    state::{Keep, Removal},
+    source::{Admission, FENCES_LABEL, Hold, KnownClaims, may_back_off},
     workload::SOURCE_LABEL,
 };
 use hanse_crds::names;
-use hanse_operator_member::cluster::{CallError, Cluster, agenda::Next, allows_sources};
+use hanse_operator_member::cluster::{CallError, Cluster, agenda::Next};
 use kube::ResourceExt as _;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::{fences::Fencing, takeover::Handover};
 use super::{
     build::Built,
     ledger::LOOK_AGAIN,
     objects::{
-        applier::Bindings,
-        claims,
-        hold::Holder,
-        id::ObjectId,
-        inventory::Observed,
-        live::typed,
-        marks::{self, LABELS},
+        applier::Bindings, hold::Holder, id::ObjectId, inventory::Observed, live::typed, marks,
         owned::light,
     },
     status::findings::Findings,
@@ -66,6 +66,8 @@ pub(super) enum Part {
     Source(Box<Prepared>),
     /// It was the source, and still has that source's hold.
     Former(Box<Observed>, Pending),
+    /// It is to be the source, and may not touch the application yet.
+    Waiting(Pending),
 }
 
 /// The cause of a wait, or the error.
@@ -78,11 +80,21 @@ pub(super) struct Prepared {
     /// Whether its database has yet to take writes.
     awaits_promotion: bool,
     handover: Option<Handover>,
+    /// The claim that keeps the data from being copied.
+    loss: Option<Wait>,
+    /// Why a restore has not ended.
+    restoring: Option<String>,
     pending: Pending,
 }
 
 fn missing_label(namespace: &str) -> String {
-    format!("the label `{SOURCE_LABEL}=allowed` on namespace '{namespace}'")
+    format!(
+        "the label `{SOURCE_LABEL}=allowed` on namespace '{namespace}': `kubectl label namespace {namespace} {SOURCE_LABEL}=allowed`"
+    )
+}
+
+fn namespace_id(name: &str) -> ObjectId {
+    ObjectId::named("", ("", "Namespace"), name)
 }
 
 /// The record of the source's objects for its inventory.
@@ -109,7 +121,8 @@ fn observed_of(built: &Built<'_>) -> Observed {
             })
             .collect(),
         runs: !verified.placement().prepared,
-        hold: verified.is_single().then(|| Hold::of(spec)),
+        hold: verified.is_single().then(|| Hold::of_release(spec)),
+        claims: KnownClaims::default(),
         namespace,
     }
 }
@@ -134,49 +147,110 @@ impl Sources<'_> {
             return self.prepare_host(built).await;
         }
         let (observed, handover) = (observed_of(built), self.due_handover(built));
-        if handover.is_some()
-            && self
-                .stores
-                .inventories
-                .has(key, |known| known.source.is_none())
-        {
+        let known = self
+            .stores
+            .inventories
+            .read(key, |known| known.source.clone());
+        let known = known.flatten();
+        if handover.is_some() && known.is_none() {
             match self.can_take_over(key, &observed).await {
                 Ok(None) => {}
                 Ok(Some(cause)) => return Part::Host(Some(format!("it waits for {cause}"))),
                 Err(error) => return Part::Host(Some(error.to_string())),
             }
         }
-        let ids: Vec<_> = built
-            .verified
-            .spec()
-            .manifests
-            .iter()
+        let restore = self.due_restore(built);
+        let manifests = built.verified.spec().manifests.iter();
+        let ids: Vec<_> = manifests
             .map(|manifest| ObjectId::of(manifest, &observed.namespace))
             .collect();
         built.objects.retain(|object| !ids.contains(&object.id));
         built.absent.clear();
         built.done.extend(handover.iter().flat_map(Handover::ids));
-        let fencing = observed
-            .admission
-            .as_ref()
-            .map(|admission| Fencing::of(&built.verified, admission));
-        let serves = built.verified.placement().role.is_some_and(Role::serves);
-        built.verified.set_observed(observed.clone());
-        let mut pending = self.observe(key, &observed).await;
-        if let Ok(cause) = pending {
-            pending = self.stop_harmful_movers(built, serves, cause).await;
-        }
-        // A follower's mover would overwrite the files of running pods, and copies need a hold that works.
-        if !matches!(pending, Ok(None)) && (observed.runs || !serves) {
-            apply_nothing(built);
-        }
-        Part::Source(Box::new(Prepared {
+        let mut prepared = Prepared {
+            fencing: observed
+                .admission
+                .as_ref()
+                .map(|admission| Fencing::of(&built.verified, admission)),
             observed,
-            fencing,
             awaits_promotion,
             handover,
-            pending,
-        }))
+            loss: None,
+            restoring: None,
+            pending: Ok(None),
+        };
+        let preparing = self.prepare_source(built, &mut prepared, known.as_deref(), restore);
+        if let Some(wait) = Box::pin(preparing).await.transpose() {
+            apply_nothing(built);
+            return Part::Waiting(wait.map(Some));
+        }
+        // A follower's mover would overwrite the files of running pods, and copies need a hold that works.
+        let serves = built.verified.placement().role.is_some_and(Role::serves);
+        if !matches!(prepared.pending, Ok(None)) && (prepared.observed.runs || !serves) {
+            apply_nothing(built);
+        }
+        Part::Source(Box::new(prepared))
+    }
+
+    /// Records the source, sets its hold, and restores its objects. Returns the cause of a wait before the record.
+    async fn prepare_source(
+        &self,
+        built: &mut Built<'_>,
+        prepared: &mut Prepared,
+        known: Option<&Observed>,
+        restore: Option<restore::Restore>,
+    ) -> Pending {
+        let (key, observed) = (built.verified.key(), &mut prepared.observed);
+        if !self.has_consent(observed, known).await? {
+            return Ok(Some(missing_label(&observed.namespace)));
+        }
+        let claims = self.live_claims(&observed.namespace).await?;
+        observed.claims = volumes::compare(built, known, &claims);
+        if let Some(restore) = &restore {
+            self.give_up_claims(restore, built, observed).await?;
+        }
+        volumes::make_no_deleted_claim(built, observed, &claims);
+        prepared.loss = volumes::loss(key, observed, &claims);
+        built.verified.set_observed(observed.clone());
+        prepared.pending = self.observe(key, observed).await;
+        if let Ok(cause) = &prepared.pending {
+            prepared.pending = self
+                .stop_harmful_movers(built, observed, &claims, cause.clone())
+                .await;
+        }
+        if let Some(restore) = restore.filter(|_| matches!(prepared.pending, Ok(None))) {
+            let restored = Box::pin(self.restore(key, &restore)).await;
+            prepared.restoring = restored.unwrap_or_else(|error| Some(error.to_string()));
+        }
+        Ok(None)
+    }
+
+    /// Whether the namespace's administrator consents. A consent stays for the objects and pods that it has covered, because `GitOps`
+    /// may prune the label. It also keeps the label for the webhook on the namespace.
+    async fn has_consent(
+        &self,
+        observed: &Observed,
+        known: Option<&Observed>,
+    ) -> Result<bool, CallError> {
+        let (objects, id) = (self.stores.objects, namespace_id(&observed.namespace));
+        let Some(namespace) = objects.get(&id, "v1").await? else {
+            return Ok(false);
+        };
+        let labels = namespace.labels();
+        let is_covered =
+            |known: &Observed| known.objects == observed.objects && known.hold == observed.hold;
+        let has_consent = labels
+            .get(SOURCE_LABEL)
+            .is_some_and(|value| value == "allowed")
+            || known.is_some_and(is_covered);
+        if observed.admission.is_some()
+            && (has_consent || known.is_some())
+            && !labels.contains_key(FENCES_LABEL)
+        {
+            let label = json!({"metadata": {"labels": {FENCES_LABEL: names::TRUE}}});
+            objects.merge(&id, "v1", &label).await?;
+        }
+        Ok(has_consent)
     }
 
     async fn prepare_host(&self, built: &mut Built<'_>) -> Part {
@@ -199,49 +273,6 @@ impl Sources<'_> {
         Part::Former(observed, pending)
     }
 
-    /// Stops each mover that keeps a deleted claim alive, or that follows while the hold is unproven. Returns the cause of the round's wait.
-    async fn stop_harmful_movers(
-        &self,
-        built: &Built<'_>,
-        serves: bool,
-        cause: Option<String>,
-    ) -> Result<Option<String>, CallError> {
-        let movers: Vec<_> = built
-            .objects
-            .iter()
-            .filter(|built| is_mover(&built.object))
-            .collect();
-        let Some(first) = movers.first() else {
-            return Ok(cause);
-        };
-        let claims = claims::list(self.stores.objects, &first.id.namespace)
-            .await?
-            .into_iter();
-        let deleted: Vec<_> = claims
-            .filter_map(|claim| claim.deletion_timestamp.and(claim.name))
-            .collect();
-        let mut awaited = None;
-        for mover in movers {
-            let mut volumes = mover.object["spec"]["template"]["spec"]["volumes"]
-                .as_array()
-                .into_iter()
-                .flatten();
-            let kept = volumes.find_map(|volume| {
-                deleted
-                    .iter()
-                    .find(|name| volume["persistentVolumeClaim"]["claimName"] == **name)
-            });
-            let live = self.stores.live.get(&mover.id);
-            let runs = live.is_some_and(|live| live["spec"]["replicas"] != 0);
-            if runs && (kept.is_some() || cause.is_some() && !serves) {
-                let (objects, stop) = (self.stores.objects, json!({"spec": {"replicas": 0}}));
-                objects.merge(&mover.id, &mover.version, &stop).await?;
-            }
-            awaited = awaited.or(kept);
-        }
-        Ok(cause.or_else(|| awaited.map(|name| format!("the deletion of claim '{name}'"))))
-    }
-
     async fn observe(
         &self,
         key: &WorkloadKey,
@@ -249,9 +280,6 @@ impl Sources<'_> {
     ) -> Result<Option<String>, CallError> {
         let objects = self.stores.objects;
         let namespace = &observed.namespace;
-        if !allows_sources(self.stores.client, namespace).await? {
-            return Ok(Some(missing_label(namespace)));
-        }
         self.stores.live.sources.lock().insert(key.clone());
         for (id, version) in observed
             .objects
@@ -316,8 +344,17 @@ impl Sources<'_> {
                 self.forget_source(key, &observed).await.map(|()| None)
             }
             Part::Former(_, Ok(None)) => return Next::After(fences::CHECK_EVERY),
-            Part::Former(_, pending) => pending,
-            Part::Source(prepared) => self.finish_source(key, *prepared, findings).await,
+            Part::Former(_, pending) | Part::Waiting(pending) => pending,
+            Part::Source(mut prepared) => {
+                let (loss, restoring) = (prepared.loss.take(), prepared.restoring.take());
+                let pending = self.finish_source(key, *prepared, findings).await;
+                findings.unprepared = restoring.or_else(|| findings.unprepared.take());
+                if loss.is_some() && pending.is_ok() {
+                    findings.waiting = loss;
+                    return Next::After(fences::CHECK_EVERY);
+                }
+                pending
+            }
         };
         match pending {
             Ok(None) if findings.unprepared.is_none() => return Next::After(CHECK_EVERY),
@@ -338,8 +375,9 @@ impl Sources<'_> {
         match (&prepared.pending, &prepared.handover, holder) {
             (Ok(None), Some(handover), holder) => {
                 if let Some(holder) = holder {
+                    let fencing = prepared.fencing.as_ref();
                     findings.unprepared =
-                        fences::require(&holder, prepared.fencing.as_ref(), true).await?;
+                        self.require_fences(&holder, fencing, true, false).await?;
                 }
                 if findings.unprepared.is_none() {
                     // The handover takes Hanse's fields out of a `Cluster`, so the webhook has to renew them already.
@@ -363,11 +401,14 @@ impl Sources<'_> {
         let (observed, fencing) = (&prepared.observed, prepared.fencing.as_ref());
         let are_movers_ready = findings.is_empty();
         findings.unprepared = match fencing {
-            Some(fencing) => self.give_up_fences(holder, fencing).await?,
-            None => None,
+            // A held source gets its primary back without a further confirmation of its fences.
+            Some(fencing) if observed.runs => self.give_up_fences(holder, fencing).await?,
+            Some(_) | None => None,
         };
         if findings.unprepared.is_none() {
-            findings.unprepared = fences::require(holder, fencing, are_movers_ready).await?;
+            findings.unprepared = self
+                .require_fences(holder, fencing, are_movers_ready, observed.runs)
+                .await?;
         }
         let is_prepared = findings.unprepared.is_none();
         // A database that keeps its role keeps serving, so a refusal holds no pod.
@@ -425,39 +466,6 @@ impl Sources<'_> {
         }
     }
 
-    /// Leaves the application to its tool, after the removal of the mover. Only a deletion opens the hold, because the ledger accepts a
-    /// deletion only while the source has the newest data.
-    pub(super) async fn leave(
-        &self,
-        key: &WorkloadKey,
-        observed: &Observed,
-        removal: Removal,
-    ) -> Result<Option<String>, CallError> {
-        if let Some(mut holder) = self.holder(key, observed) {
-            holder.has_fences = false;
-            let pending = match (removal.deleted, removal.keep) {
-                (false, _) => holder.close(true).await?,
-                (true, Keep::Everything) => None,
-                (true, Keep::Nothing | Keep::Volumes) => holder.open(true).await?,
-            };
-            if pending.is_some() {
-                return Ok(pending);
-            }
-            holder.remove_if_open().await?;
-        }
-        let unlabel = json!({"metadata": {"labels": BTreeMap::from(LABELS.map(|label| (label, Value::Null)))}});
-        for (id, version) in &observed.objects {
-            let found = self.stores.objects.get(id, version).await?;
-            if found
-                .is_some_and(|found| found.labels().get(names::WORKLOAD_LABEL) == Some(&key.id()))
-            {
-                self.stores.objects.merge(id, version, &unlabel).await?;
-            }
-        }
-        self.stores.live.sources.lock().remove(key);
-        Ok(None)
-    }
-
     fn holder<'a>(&'a self, key: &'a WorkloadKey, observed: &'a Observed) -> Option<Holder<'a>> {
         Some(Holder {
             cluster: self.stores.cluster,
@@ -466,6 +474,7 @@ impl Sources<'_> {
             namespace: &observed.namespace,
             hold: observed.hold.as_ref()?,
             has_fences: observed.admission.is_some(),
+            lost: observed.claims.lost(),
         })
     }
 }

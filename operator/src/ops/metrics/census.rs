@@ -133,7 +133,11 @@ impl LeaseCounts {
 impl PlacementCounts {
     fn of(slice: &Slice, reports: &Reports) -> Self {
         let mut counts = Self {
-            removing: slice.removals.len() as u64,
+            removing: slice
+                .removals
+                .values()
+                .filter(|it| !it.keeps_copy())
+                .count() as u64,
             ..Self::default()
         };
         for (key, placement) in &slice.placements {

@@ -1,5 +1,5 @@
 //! This owner's votes: the annotations `endorse.hanse.dev/OWNER`, `expel.hanse.dev/OWNER` and `readmit.hanse.dev/OWNER` on the
-//! `Federation`. The annotation `erase.hanse.dev/MEMBER`, with the value `NAMESPACE/NAME`, takes the same way.
+//! `Federation`. The annotations `erase.hanse.dev/MEMBER` and `hanse.dev/restore-workload`, with the value `NAMESPACE/NAME`, take the same way.
 //!
 //! An annotation is removed when the ledger has the vote, and replaced by the reason if the ledger rejects it. A vote to expel stays
 //! until most voters confirm the expulsion, and goes to each voter directly too: the leader may be of that owner. So its rejection
@@ -12,6 +12,7 @@ use hanse_core::{
     governance::{Action, Motion},
     health::bounded,
     id::ParseIdError,
+    rollout::Steering,
     state::Outcome,
     statement::Statement,
 };
@@ -68,7 +69,7 @@ impl Handler for Votes<'_> {
 
 impl Votes<'_> {
     fn command(&self, annotation: &str, text: &str) -> Option<Result<Command, ParseIdError>> {
-        parse(annotation, text).or_else(|| parse_erasure(self.cluster, annotation, text))
+        parse(annotation, text).or_else(|| parse_kept_copy(self.cluster, annotation, text))
     }
 
     /// Waits until the status has the entry at `index`, because the CLI reads the outcome from the status.
@@ -105,15 +106,22 @@ fn parse(name: &str, value: &str) -> Option<Result<Command, ParseIdError>> {
     }))
 }
 
-fn parse_erasure(
+fn parse_kept_copy(
     cluster: &Cluster,
     name: &str,
     value: &str,
 ) -> Option<Result<Command, ParseIdError>> {
-    let member = name.strip_prefix(names::ERASE_PREFIX)?;
-    Some(member.parse().and_then(|member| {
-        let workload = format!("{}/{value}", cluster.owner).parse()?;
-        Ok(Command::EraseCopy { workload, member })
+    let workload = format!("{}/{value}", cluster.owner).parse();
+    if name == names::RESTORE_ANNOTATION {
+        let request = Steering::Restore;
+        return Some(workload.map(|workload| Command::Steer { workload, request }));
+    }
+    let member = name.strip_prefix(names::ERASE_PREFIX)?.parse();
+    Some(member.and_then(|member| {
+        Ok(Command::EraseCopy {
+            workload: workload?,
+            member,
+        })
     }))
 }
 

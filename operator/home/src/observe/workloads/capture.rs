@@ -3,33 +3,48 @@
 //!
 //! A version is captured once it is ready and has lasted for one period, so a broken or half-applied upgrade stays in the source.
 
+mod guards;
+mod pages;
 mod read;
 mod survey;
 mod upgrades;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use hanse_core::{
     health,
-    id::{Digest, MemberName},
+    id::Digest,
     level::Level,
+    rollout::Steering,
+    slice::{OwnedWorkload, Slice},
     source::{Capture, Uncaptured},
+    watermark::Watermark,
     workload::{Manifest, Source},
 };
 use hanse_crds::{DataDriver, FederatedWorkload, PlacementMode};
 use hanse_operator_member::cluster::{
-    Cluster, agenda::Agenda, bounded, merging, publish_event, watched::ObjectKey,
+    Cluster,
+    agenda::{Agenda, Next},
+    bounded, merging, publish_event,
+    watched::ObjectKey,
 };
 use kube::{
     Api, Resource as _, ResourceExt as _,
     api::Patch,
     runtime::events::{Event, EventType},
 };
-use serde_json::{Value, json};
+use parking_lot::Mutex;
+use serde_json::json;
 use sha2::{Digest as _, Sha256};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use self::{
+    guards::{Candidate, restore_command},
     read::{Kind, Obstacle, read_selection},
     survey::{Application, Survey},
 };
@@ -37,13 +52,19 @@ use super::{Observer, gitops};
 
 const PERIOD: Duration = Duration::from_secs(10);
 
+/// The namespaces whose sources are read at once. Each namespace gets one look at a time, so that it cannot delay the others.
+const LOOKS_AT_ONCE: usize = 8;
+
+/// The pause of a source whose namespace is being read. A look takes about this long.
+const TAKE_TURNS: Duration = Duration::from_millis(100);
+
 /// An upgrade that takes longer counts as stopped: twice Helm's default timeout.
 const UPGRADE_WITHIN: Duration = Duration::from_mins(10);
 
 /// Annotation on a workload with `data`: the UIDs of the captured Secrets.
 const SECRETS_ANNOTATION: &str = "hanse.dev/source-secrets";
 
-/// Annotation on a workload: the next capture of a held source may stop a part of the application.
+/// Annotation on a workload: the next capture passes all [`guards`].
 const CAPTURE_ANNOTATION: &str = "hanse.dev/capture";
 
 /// Annotation on a workload: the hash of the last capture's manifests.
@@ -51,53 +72,6 @@ const CAPTURED_ANNOTATION: &str = "hanse.dev/captured";
 
 fn hash_of(capture: &Capture) -> String {
     Digest(Sha256::digest(json!(capture.manifests).to_string()).into()).to_string()
-}
-
-/// An object that runs or serves by the manifests `before`, and not by the manifests `after`. In a held source, an administrator sees only
-/// denied pods, and may take the application for dead. An upgrade may rename a `ConfigMap`, which has no `spec`.
-fn stopped_object(before: &[Value], after: &[Value]) -> Option<String> {
-    let is_active = |object: &&Value| object["spec"]["replicas"] != 0 && object["spec"].is_object();
-    let title = |object: &Value| {
-        Some(format!(
-            "{} '{}'",
-            object["kind"].as_str()?,
-            object["metadata"]["name"].as_str()?
-        ))
-    };
-    let active: Vec<_> = after.iter().filter(is_active).filter_map(title).collect();
-    before
-        .iter()
-        .filter(is_active)
-        .filter_map(title)
-        .find(|object| !active.contains(object))
-}
-
-/// Fails for a capture that would stop a part of the primary, or would undo the edit that `editor` has made while the source was down.
-fn check_loss(
-    key: &ObjectKey,
-    object: &FederatedWorkload,
-    capture: &Capture,
-    is_held: bool,
-    editor: Option<&MemberName>,
-) -> Result<(), Obstacle> {
-    let (namespace, workload) = key;
-    let confirm =
-        format!("`kubectl -n {namespace} annotate fwl {workload} {CAPTURE_ANNOTATION}=true`");
-    if let Some(stopped) =
-        stopped_object(&object.spec.manifests, &capture.manifests).filter(|_| is_held)
-    {
-        return Err(Obstacle::new(&format!(
-            "{stopped} was deleted or scaled to 0 in the held source, which would stop it in the primary: undo that, or confirm it with {confirm}"
-        )));
-    }
-    let is_unchanged = object.annotations().get(CAPTURED_ANNOTATION) == Some(&hash_of(capture));
-    match editor.filter(|_| is_unchanged && object.spec.manifests != capture.manifests) {
-        Some(editor) => Err(Obstacle::new(&format!(
-            "{editor} has edited the manifests, and the source still has the version before that edit: make the same change in the \
-             source's objects, or undo the edit with {confirm}"
-        ))),
-        None => Ok(()),
-    }
 }
 
 fn recorded_secrets(object: &FederatedWorkload) -> BTreeMap<String, String> {
@@ -121,6 +95,15 @@ struct Surroundings {
     survey: Survey,
     /// The objects that stay in the source, each as `KIND 'NAME'`.
     left_behind: Vec<String>,
+    /// The age of the objects that were found.
+    watermark: Watermark,
+}
+
+/// Whether the ledger and each member that has the workload know the rules of this level.
+fn all_know(level: Level, slice: &Slice, owned: Option<&OwnedWorkload>) -> bool {
+    let mut hosts = owned.into_iter().flat_map(|owned| owned.hosts.keys());
+    slice.federation.level >= level
+        && hosts.all(|host| slice.members.get(host).is_none_or(|row| row.level >= level))
 }
 
 impl Look {
@@ -162,32 +145,35 @@ impl Observer<'_> {
     async fn look_at_sources(&self, rounds: &Agenda<ObjectKey>) {
         let changed = Agenda::new();
         self.objects.tell(&changed);
-        let mut looks: BTreeMap<ObjectKey, Option<Look>> = BTreeMap::new();
-        loop {
-            let due = looks.values().flatten().map(|look| look.at + PERIOD).min();
-            tokio::select! {
-                keys = changed.gather(Duration::ZERO) => {
-                    for key in keys.into_iter().filter(|key| self.sourced_here(key).is_some()) {
-                        looks.entry(key).or_default();
-                    }
+        let looks = Mutex::new(BTreeMap::<ObjectKey, Look>::new());
+        let busy = Mutex::new(BTreeSet::<String>::new());
+        let look_at = async |key: ObjectKey| {
+            let Some((object, source)) = self.sourced_here(&key) else {
+                if looks.lock().remove(&key).is_some() {
+                    self.sealing.shareable.captured.lock().remove(&key);
+                    self.publish_uncaptured(&key, None);
                 }
-                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+                return Next::Done;
+            };
+            let rest = looks
+                .lock()
+                .get(&key)
+                .and_then(|last| PERIOD.checked_sub(last.at.elapsed()));
+            if let Some(rest) = rest.filter(|rest| !rest.is_zero()) {
+                return Next::After(rest);
             }
-            for (key, last) in std::mem::take(&mut looks) {
-                let look = match (self.sourced_here(&key), last) {
-                    (None, _) => {
-                        self.sealing.shareable.captured.lock().remove(&key);
-                        self.publish_uncaptured(&key, None);
-                        continue;
-                    }
-                    (_, Some(last)) if last.at.elapsed() < PERIOD => last,
-                    (Some((object, source)), last) => {
-                        self.look(&object, &source, last, rounds).await
-                    }
-                };
-                looks.insert(key, Some(look));
+            if !busy.lock().insert(key.0.clone()) {
+                return Next::After(TAKE_TURNS);
             }
-        }
+            let last = looks.lock().remove(&key);
+            let look = Box::pin(self.look(&object, &source, last, rounds)).await;
+            busy.lock().remove(&key.0);
+            looks.lock().insert(key, look);
+            Next::After(PERIOD)
+        };
+        changed
+            .work(LOOKS_AT_ONCE, &CancellationToken::new(), look_at)
+            .await;
     }
 
     fn sourced_here(&self, key: &ObjectKey) -> Option<(Arc<FederatedWorkload>, Source)> {
@@ -214,8 +200,13 @@ impl Observer<'_> {
         let mut is_written = found
             .as_ref()
             .is_ok_and(|capture| self.is_captured(&key, object, capture));
+        let is_stable = object.spec.manifests.is_empty() || last.as_ref() == Some(&found);
+        let is_confirmed = object.annotations().contains_key(CAPTURE_ANNOTATION);
         if let Ok(capture) = &found
-            && (object.spec.manifests.is_empty() || last.as_ref() == Some(&found))
+            && is_stable
+            && self
+                .note_watermark(&key, &surroundings.watermark, !is_written || is_confirmed)
+                .await
         {
             let before = self
                 .sealing
@@ -251,6 +242,31 @@ impl Observer<'_> {
         };
         self.publish_uncaptured(&key, look.uncaptured(is_written));
         look
+    }
+
+    /// Records the age of a version before that version is captured. Returns whether the ledger has all that it needs.
+    async fn note_watermark(
+        &self,
+        key: &ObjectKey,
+        watermark: &Watermark,
+        is_new_version: bool,
+    ) -> bool {
+        let (workload, slice) = (self.workload_key(key), self.uplink.slice().borrow().clone());
+        let Some((workload, slice)) = workload.zip(slice) else {
+            return false;
+        };
+        let Some(owned) = slice.workload(&workload).filter(|owned| !owned.removed) else {
+            return true;
+        };
+        let is_known = |known: &Watermark| {
+            known == watermark || !is_new_version && known.has_objects_of(watermark)
+        };
+        if slice.federation.level < Level::KEPT_COPIES || owned.watermark().is_some_and(is_known) {
+            return true;
+        }
+        let watermark = Box::new(watermark.clone());
+        self.steer(workload, Steering::NoteCapture { watermark })
+            .await
     }
 
     /// Hands the result to this member's report, from which each cluster of the owner learns it.
@@ -309,8 +325,9 @@ impl Observer<'_> {
                 let (namespace, workload) = key;
                 return Err(Obstacle::new(&format!(
                     "Secret '{name}' was created anew with other values, and the copied data may need the former values, which the other \
-                     hosts still have: restore them, or accept the new values in the source with \
-                     `kubectl -n {namespace} annotate fwl {workload} {SECRETS_ANNOTATION}-`"
+                     hosts still have: get them back with {}, or accept the new values in the source with \
+                     `kubectl -n {namespace} annotate fwl {workload} {SECRETS_ANNOTATION}-`",
+                    restore_command(object)
                 )));
             }
             recorded.remove(name);
@@ -332,15 +349,25 @@ impl Observer<'_> {
         }
         let slice = self.uplink.slice().borrow().clone();
         // A capture at too low a level would drop objects and replicas.
-        let level = slice.as_ref().map(|slice| slice.federation.level);
-        let level =
-            level.ok_or_else(|| Kind::Upgrading.because("this operator is not attached yet"))?;
-        let owned = self.workload_key(key).zip(slice.as_deref());
-        let owned = owned.and_then(|(key, slice)| slice.workload(&key));
+        let slice =
+            slice.ok_or_else(|| Kind::Upgrading.because("this operator is not attached yet"))?;
+        let (level, owned) = (
+            slice.federation.level,
+            self.workload_key(key).and_then(|key| slice.workload(&key)),
+        );
+        if owned.is_some_and(|owned| owned.keepers().next().is_some()) {
+            // The Secrets of a new release must not replace the sealed values of the kept copy after a restore.
+            self.sealing.shareable.captured.lock().remove(key);
+            return Err(Kind::Upgrading.because("a deleted workload of this name has a kept copy"));
+        }
+        let owned = owned.filter(|owned| !owned.removed);
         if owned.is_some_and(|owned| {
             owned.is_being_taken_over() || !owned.spec.has_source_in(&source.member)
         }) {
             return Err(Kind::Upgrading.because("the source moves to another cluster"));
+        }
+        if owned.is_some_and(|owned| owned.restore().is_some()) {
+            return Err(Kind::Upgrading.because("the source is being restored"));
         }
         let application = Application {
             client: &self.cluster.client,
@@ -352,11 +379,21 @@ impl Observer<'_> {
                 .data
                 .as_ref()
                 .is_some_and(|data| data.driver == DataDriver::CloudNativePG),
+            copies_idle_claims: object.spec.data.is_some()
+                && all_know(Level::KEPT_COPIES, &slice, owned),
             captured: &object.spec.manifests,
         };
-        let (selection, left_behind) =
-            read_selection(application, &mut surroundings.survey).await?;
+        let read = read_selection(application, &mut surroundings.survey).await;
+        let (selection, left_behind, helm) = read.map_err(|obstacle| match obstacle.kind {
+            Kind::Empty if owned.is_some() => Kind::Empty.because(&format!(
+                "{}: {} brings it back",
+                obstacle.cause,
+                restore_command(object)
+            )),
+            Kind::Empty | Kind::Stopped | Kind::Upgrading | Kind::Unready => obstacle,
+        })?;
         surroundings.left_behind = left_behind;
+        surroundings.watermark = Watermark::new(source, helm, selection.objects());
         let lineage = owned.and_then(|owned| owned.lineage.as_ref());
         let is_held = lineage.is_some_and(|lineage| lineage.source != source.member);
         let is_single = object.spec.placement.mode == PlacementMode::Single;
@@ -369,10 +406,18 @@ impl Observer<'_> {
         };
         self.check_secrets(key, object, &capture).await?;
         if !object.annotations().contains_key(CAPTURE_ANNOTATION) {
-            let editor = owned
-                .map(|owned| &owned.home)
-                .filter(|home| **home != source.member);
-            check_loss(key, object, &capture, is_held, editor)?;
+            let candidate = Candidate {
+                object,
+                selection: &selection,
+                capture: &capture,
+                watermark: &surroundings.watermark,
+                earlier: owned.and_then(OwnedWorkload::watermark),
+                is_held,
+                editor: owned
+                    .map(|owned| &owned.home)
+                    .filter(|home| **home != source.member),
+            };
+            candidate.check()?;
         }
         if let Some(unready) = selection.unready().filter(|_| !is_held) {
             let kind = if self.is_captured(key, object, &capture) {
@@ -404,6 +449,7 @@ impl Observer<'_> {
             && object.annotations().get(CAPTURED_ANNOTATION) == Some(&hash)
             && object.annotations().get(SECRETS_ANNOTATION) == uids.as_ref()
             && json!(object.spec.references) == json!(references)
+            && !object.annotations().contains_key(CAPTURE_ANNOTATION)
         {
             return Ok(());
         }
@@ -441,24 +487,5 @@ impl Observer<'_> {
             object.object_ref(&()),
         )
         .await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_held_source_may_change_an_object_and_may_not_stop_it() {
-        let web = |replicas: u32| {
-            [
-                json!({"kind": "Deployment", "metadata": {"name": "web"}, "spec": {"replicas": replicas}}),
-            ]
-        };
-        let stopped = Some("Deployment 'web'".to_owned());
-        assert_eq!(stopped_object(&web(1), &web(0)), stopped);
-        assert_eq!(stopped_object(&web(1), &[]), stopped);
-        assert_eq!(stopped_object(&web(1), &web(2)), None);
-        assert_eq!(stopped_object(&web(0), &[]), None);
     }
 }

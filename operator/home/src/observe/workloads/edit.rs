@@ -132,7 +132,7 @@ impl Written {
 /// A deletion in this cluster that also deletes the object of a workload, and not the workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Eviction {
-    /// Its namespace, in another cluster than its home.
+    /// Its namespace, in another cluster than its home, or while its primary is outside its source.
     Namespace,
     /// The definition of its kind.
     Definition,
@@ -420,9 +420,10 @@ fn while_deleting(
         Some(owned) if synced.is_some_and(|mark| mark.generation < owned.born) => Decision::Release,
         Some(owned) if !owned.removed => Decision::Remove { seen },
         Some(owned) => {
-            let mut hosts = owned.hosts.values();
+            let is_keeper = |member| owned.keepers().any(|(keeper, _)| keeper == member);
+            let mut hosts = owned.hosts.iter();
             // A host without a lease cannot confirm now; it receives the removal when it attaches again.
-            if hosts.any(|host| host.removing && host.lease_held) {
+            if hosts.any(|(member, host)| host.removing && host.lease_held && !is_keeper(member)) {
                 Decision::Wait
             } else {
                 Decision::Release

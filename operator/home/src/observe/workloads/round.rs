@@ -37,6 +37,7 @@ use crate::observe::{
 
 mod copy;
 mod leftovers;
+pub(super) mod removal;
 
 /// How long a companion waits for its main workload before its status shows a problem. `kubectl` applies the main workload last.
 const MAIN_FOLLOWS_WITHIN: Duration = Duration::from_secs(10);
@@ -84,6 +85,13 @@ pub(super) struct Round<'a> {
 
 impl Round<'_> {
     pub(super) async fn execute(&self, decision: Decision) -> Result<Step, RoundError> {
+        if matches!(
+            decision,
+            Decision::Invalid { .. } | Decision::Guard | Decision::Put { .. }
+        ) && let Some(wait) = self.await_kept_copy()
+        {
+            return Ok(wait);
+        }
         // The problem stays while the object is invalid, waits, or leads to a proposal. A proposal clears the problem itself.
         if !matches!(
             decision,
@@ -427,49 +435,5 @@ impl Round<'_> {
                 self.federation.to_string(),
             ),
         ])
-    }
-
-    async fn remove(
-        &self,
-        object: &FederatedWorkload,
-        seen: Generation,
-    ) -> Result<Step, RoundError> {
-        let key = self.key.clone();
-        let orphan = object
-            .annotations()
-            .get(names::ON_DELETE_ANNOTATION)
-            .map(String::as_str)
-            == Some("Orphan");
-        if let Some(rest) = self.rest(None) {
-            return Ok(rest);
-        }
-        if !orphan
-            && let Some(owned) = self.owned.filter(|owned| owned.is_returning_to_source())
-            && let Some(source) = &owned.spec.source
-        {
-            let message = format!(
-                "its data has moved back to the source and may be half restored: the deletion waits until it is Ready, or until \
-                 `kubectl hanse promote {} {}` accepts the volumes as they are",
-                key.argument(),
-                source.member
-            );
-            self.complain("Rejected", message);
-            return Ok(Step::Finished(Next::After(PROPOSE_AGAIN)));
-        }
-        let command = Command::RemoveWorkload { key, seen, orphan };
-        match self.uplink.propose(command).await? {
-            Outcome::Accepted { index } => {
-                tracing::info!(workload = %self.key, index, "the ledger accepted the removal");
-                self.name_copies(object).await;
-                self.remember(|memory| memory.decided = index);
-                Ok(Step::Again)
-            }
-            Outcome::Rejected { rejection } => {
-                let generation = object.metadata.generation;
-                self.remember(|memory| memory.refused = Some((None, Instant::now())));
-                self.set_problem(problem(generation, "Rejected", rejection.to_string()));
-                Ok(Step::Finished(Next::After(PROPOSE_AGAIN)))
-            }
-        }
     }
 }

@@ -35,6 +35,7 @@ impl Round<'_> {
         objects: &mut [BuiltObject],
     ) -> Result<(), (String, CallError)> {
         let before = self.inventory.clone();
+        self.inventory.kept = None;
         for built in objects.iter_mut() {
             // A kind that is not served yet may be by the time of its wave.
             // A refusal is reported then too.

@@ -12,7 +12,7 @@ use hanse_core::{
 use super::Round;
 use crate::realize::{
     build::BuiltObject,
-    objects::id::ObjectId,
+    objects::{claims::CLAIM, id::ObjectId, marks::workload_of},
     remove::waves::{Terms, remove},
 };
 
@@ -132,12 +132,47 @@ impl Round<'_> {
                 None => drop(due.insert(id)),
             }
         }
+        self.prune_scaled_away(&mut due).await;
         let terms = Terms {
             heirs: self.stores.ledger.heirs(self.key(), &due),
             ..self.terms(Departure::Pruned)
         };
         if let Some(pending) = self.remove_and_record(&due, terms).await {
             self.findings.waiting.get_or_insert_with(|| pending.into());
+        }
+    }
+
+    /// Deletes those claims among `due` that a new set of volumes must not meet: the primary's stores of claims that are gone, and the
+    /// copies of claims that the retention policy of their `StatefulSet` has deleted. Every other copy stays.
+    async fn prune_scaled_away(&mut self, due: &mut BTreeSet<ObjectId>) {
+        let (spec, key, objects) = (
+            self.verified.spec(),
+            self.verified.key(),
+            self.stores.objects,
+        );
+        let is_running_source = self
+            .inventory
+            .source
+            .as_ref()
+            .is_some_and(|source| source.runs);
+        let is_obsolete = |id: &ObjectId| {
+            id.is("", CLAIM)
+                && spec.source.is_some()
+                && (is_running_source && is_added_by_driver(&id.name, key)
+                    || spec.deletes_when_scaled(key, &id.name))
+        };
+        for id in due.extract_if(.., is_obsolete).collect::<Vec<_>>() {
+            let deleted = async {
+                let found = objects.get(&id, "v1").await?;
+                match found.filter(|found| workload_of(&found.metadata).as_ref() == Some(key)) {
+                    Some(found) => objects.delete(&id, "v1", &found).await,
+                    None => Ok(()),
+                }
+            };
+            match deleted.await {
+                Ok(()) => drop(self.inventory.objects.remove(&id)),
+                Err(error) => self.findings.refuse(&id, &error),
+            }
         }
     }
 

@@ -24,15 +24,7 @@ pub(crate) async fn release(
     owner: &DynamicObject,
 ) -> Result<bool, CallError> {
     if owner.data["spec"]["volumeClaimTemplates"].is_array() && id.is("apps", "StatefulSet") {
-        // Otherwise its controller would add the references again.
-        if owner.data["spec"][CLAIM_POLICY]["whenDeleted"] == "Delete" {
-            let patch =
-                json!({"spec": {CLAIM_POLICY: {"whenDeleted": "Retain", "whenScaled": "Retain"}}});
-            objects.merge(id, version, &patch).await?;
-            return Ok(false);
-        }
-        let observed = owner.data["status"]["observedGeneration"].as_i64();
-        if observed.is_some() && observed < owner.metadata.generation {
+        if !retain(objects, id, version, owner).await? {
             return Ok(false);
         }
     } else if !id.group_kind().is_custom()
@@ -59,6 +51,23 @@ pub(crate) async fn release(
         }
     }
     Ok(true)
+}
+
+/// Has a `StatefulSet` keep its claims at its deletion. Returns whether its controller knows that, and so adds no owner reference again.
+pub(crate) async fn retain(
+    objects: &Objects,
+    id: &ObjectId,
+    version: &str,
+    set: &DynamicObject,
+) -> Result<bool, CallError> {
+    if set.data["spec"][CLAIM_POLICY]["whenDeleted"] == "Delete" {
+        let patch =
+            json!({"spec": {CLAIM_POLICY: {"whenDeleted": "Retain", "whenScaled": "Retain"}}});
+        objects.merge(id, version, &patch).await?;
+        return Ok(false);
+    }
+    let observed = set.data["status"]["observedGeneration"].as_i64();
+    Ok(observed.is_none() || observed >= set.metadata.generation)
 }
 
 /// Deletes the claims that were made for a workload, unless another object or workload has taken them over.
@@ -92,7 +101,7 @@ pub(crate) async fn erase(objects: &Objects, key: &WorkloadKey) -> Result<(), Ca
     Ok(())
 }
 
-fn mounts(pod: &Value, claim: &str) -> bool {
+pub(crate) fn mounts(pod: &Value, claim: &str) -> bool {
     let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
     volumes.any(|volume| volume["persistentVolumeClaim"]["claimName"] == claim)
 }

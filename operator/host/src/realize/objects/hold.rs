@@ -1,12 +1,18 @@
 //! Closes and opens the [`Hold`] of a source.
 
+use std::{collections::BTreeSet, ops::ControlFlow};
+
 use hanse_core::{
     id::WorkloadKey,
-    source::{HELD, Hold, RELEASED_ANNOTATION, is_wake_due},
+    source::{Admission, HELD, Hold, RELEASED_ANNOTATION, is_wake_due},
+    workload::GroupKind,
 };
 use hanse_operator_member::cluster::{CallError, Cluster, applying, bounded};
 use k8s_openapi::api::apps::v1::{ReplicaSet, StatefulSet};
-use kube::{Api, api::ListParams};
+use kube::{
+    Api,
+    api::{ListParams, ObjectMeta},
+};
 use serde_json::{Value, json};
 
 use super::{Actor, Objects, Write, id::ObjectId};
@@ -20,6 +26,12 @@ const FOLLOWED: &str = "followed";
 /// The key in the `ConfigMap` of a hold whose pods get fences, whether it is open or closed.
 pub(crate) const FENCED: &str = "fenced";
 
+/// The key in the `ConfigMap` with the claims that no pod of the application may mount, whether the hold is open or closed.
+const LOST: &str = "lost";
+
+/// The key in the `ConfigMap` of a closed hold with the running Jobs of hooks and of custom objects.
+const JOBS: &str = "jobs";
+
 /// The hold of one workload. Each method that returns `Some` names the cause of a wait.
 pub(crate) struct Holder<'a> {
     pub(crate) cluster: &'a Cluster,
@@ -29,6 +41,8 @@ pub(crate) struct Holder<'a> {
     pub(crate) hold: &'a Hold,
     /// Whether the workload asks for fences.
     pub(crate) has_fences: bool,
+    /// The claims that were deleted or replaced.
+    pub(crate) lost: &'a BTreeSet<String>,
 }
 
 impl Holder<'_> {
@@ -39,6 +53,10 @@ impl Holder<'_> {
         if follows || found[FOLLOWED] == "true" {
             closed["data"][FOLLOWED] = json!("true");
         }
+        let jobs = self.task_jobs().await?;
+        if !jobs.is_empty() {
+            closed["data"][JOBS] = json!(jobs.join(","));
+        }
         self.put(&closed).await?;
         let is_denied = self.denies(&self.hold.application_pod(self.key)).await;
         // Without the policy, a deleted pod would only be created again.
@@ -48,7 +66,12 @@ impl Holder<'_> {
         {
             return Ok(Some(NO_POLICY.to_owned()));
         }
-        let pods = self.pods().await?;
+        let is_task = |pod: &Value| {
+            let job = &pod["metadata"]["labels"]["batch.kubernetes.io/job-name"];
+            self.hold.covers_task(pod) || jobs.iter().any(|name| job == name)
+        };
+        let mut pods = self.running_pods().await?;
+        pods.retain(|pod| self.hold.covers(pod) || is_task(pod));
         for pod in pods
             .iter()
             .filter(|pod| pod["metadata"]["deletionTimestamp"].is_null())
@@ -63,10 +86,39 @@ impl Holder<'_> {
         })
     }
 
-    /// Tests that the hold would work, and changes no hold that exists.
+    /// The names of the Jobs of the release's hooks and custom objects. The policy cannot tell these Jobs from their pods.
+    async fn task_jobs(&self) -> Result<Vec<String>, CallError> {
+        let of = GroupKind {
+            group: "batch".to_owned(),
+            kind: "Job".to_owned(),
+        };
+        let (kind, mut names) = (self.objects.kind(&of, "v1").await?, Vec::new());
+        let collect = |metadata: ObjectMeta| {
+            if self.hold.covers_task(&json!({"metadata": metadata})) {
+                names.extend(metadata.name);
+            }
+            ControlFlow::<()>::Continue(())
+        };
+        match self
+            .objects
+            .visit(&kind, self.namespace, ListParams::default(), collect)
+            .await
+        {
+            // The chart's values may leave Jobs out, and the hold has to close all the same.
+            Err(error) if !error.lacks_rights() => Err(error),
+            Ok(_) | Err(_) => Ok(names),
+        }
+    }
+
+    /// Tests that the hold would work. A hold that exists stays open or closed.
     pub(crate) async fn test(&self) -> Result<Option<String>, CallError> {
-        if self.config_map().await?.is_none() {
-            self.put(&Hold::open(self.key, false)).await?;
+        let open = self.opened(false, false);
+        match self.config_map().await? {
+            None => self.put(&open).await?,
+            Some(found) if found[LOST] != open["data"][LOST] => {
+                self.require_fences(found[FENCED] == "true").await?;
+            }
+            Some(_) => {}
         }
         match self.denies(&Hold::test_pod(self.key)).await {
             Err(error) if !error.lacks_rights() => Err(error),
@@ -148,8 +200,10 @@ impl Holder<'_> {
         } else {
             self.opened(is_fenced, data["wasClosed"] == "true")
         };
-        if let Some(followed) = data.get(FOLLOWED) {
-            wanted["data"][FOLLOWED] = followed.clone();
+        for key in [FOLLOWED, JOBS] {
+            if let Some(value) = data.get(key) {
+                wanted["data"][key] = value.clone();
+            }
         }
         if wanted["data"] == *data {
             return Ok(());
@@ -160,20 +214,42 @@ impl Holder<'_> {
     }
 
     fn closed(&self, is_fenced: bool) -> Value {
-        let mut map = self.hold.closed(self.key);
+        self.completed(self.hold.closed(self.key), is_fenced)
+    }
+
+    fn opened(&self, is_fenced: bool, was_closed: bool) -> Value {
+        let map = if is_fenced {
+            self.hold.open_to_fenced(self.key, was_closed)
+        } else {
+            Hold::open(self.key, was_closed)
+        };
+        self.completed(map, is_fenced)
+    }
+
+    fn completed(&self, mut map: Value, is_fenced: bool) -> Value {
         if is_fenced {
             map["data"][FENCED] = json!("true");
+        }
+        if !self.lost.is_empty() {
+            map["data"][LOST] = json!(self.lost.iter().cloned().collect::<Vec<_>>().join(","));
         }
         map
     }
 
-    fn opened(&self, is_fenced: bool, was_closed: bool) -> Value {
-        if !is_fenced {
-            return Hold::open(self.key, was_closed);
-        }
-        let mut map = self.hold.open_to_fenced(self.key, was_closed);
-        map["data"][FENCED] = json!("true");
-        map
+    /// Whether the volumes have followed another primary, and no pod has been admitted since.
+    pub(crate) async fn has_followed(&self) -> Result<bool, CallError> {
+        let found = self.config_map().await?;
+        Ok(found.is_some_and(|found| found[FOLLOWED] == "true"))
+    }
+
+    /// The owner reference by which an object goes with the hold, and is adopted by no other controller.
+    pub(crate) async fn as_owner(&self) -> Result<Value, CallError> {
+        let id = self.id();
+        let found = self.objects.get(&id, "v1").await?;
+        let uid = found.and_then(|found| found.metadata.uid);
+        Ok(
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "name": id.name, "uid": uid, "controller": true}),
+        )
     }
 
     /// Deletes the `ConfigMap` of a hold that is open.
@@ -198,10 +274,14 @@ impl Holder<'_> {
 
     /// The pods of the application that have not ended.
     pub(crate) async fn pods(&self) -> Result<Vec<Value>, CallError> {
-        let running = ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");
-        let mut pods = self.objects.pods(self.namespace, &running).await?;
-        pods.retain(|pod| self.hold.covers(pod));
+        let mut pods = self.running_pods().await?;
+        pods.retain(|pod| self.hold.covers(pod) && !Admission::is_trial(pod));
         Ok(pods)
+    }
+
+    async fn running_pods(&self) -> Result<Vec<Value>, CallError> {
+        let running = ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");
+        self.objects.pods(self.namespace, &running).await
     }
 
     fn id(&self) -> ObjectId {

@@ -16,7 +16,7 @@ use hanse_core::{
     id::{Epoch, FederationId, Generation, PublicKey, WorkloadKey},
     rollout::Assignment,
     slice::FederationView,
-    source::{Admission, Hold},
+    source::{Admission, Hold, KnownClaims},
     tenure::Terms,
     workload::{Bundle, GroupKind, ScalePath, Stop},
 };
@@ -88,6 +88,12 @@ pub(crate) struct Inventory {
     /// Whether the pods of that source work with their fences; `None` until that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fence_trial: Option<FenceTrial>,
+    /// When a source tries its fences again, in seconds since 1970, after the fence of a trial pod has reached no operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) next_trial: Option<i64>,
+    /// The copy that outlives the deleted workload here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kept: Option<Box<Kept>>,
     /// The object that stores the ACME challenges of each host name, by that name without a wildcard label.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) challenge_stores: BTreeMap<String, ObjectId>,
@@ -117,6 +123,22 @@ pub(crate) struct Observed {
     /// The `Cluster` of its data driver, with the additions that the webhook gives that object when its tool creates it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) database: Option<(ObjectId, DatabaseSetup)>,
+    /// The claims whose data is copied.
+    #[serde(default, skip_serializing_if = "KnownClaims::is_empty")]
+    pub(crate) claims: KnownClaims,
+}
+
+/// The claims and Secrets that stay for a time after the deletion of their workload.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Kept {
+    pub(crate) namespace: String,
+    /// The claims, as they were at the deletion.
+    pub(crate) claims: BTreeSet<String>,
+    /// The claims among them that the garbage collector would have deleted with their `StatefulSet` or database.
+    pub(crate) owned_claims: BTreeSet<String>,
+    /// Whether the workload's other objects are gone, and the kept objects have their annotation.
+    pub(crate) is_settled: bool,
 }
 
 /// The result of the first restart of a source's pods.

@@ -1,4 +1,4 @@
-//! The objects that outlive a deletion: an application that is to run without Hanse, and claims that their owner later has erased.
+//! The application that outlives a deletion, and is to run without Hanse.
 
 use std::time::Duration;
 
@@ -8,12 +8,11 @@ use hanse_core::{
     state::{Keep, Removal},
     workload::Departure,
 };
-use hanse_operator_member::cluster::{CallError, agenda::Next};
+use hanse_operator_member::cluster::CallError;
 use serde_json::json;
-use tracing::warn;
 
 use super::Remover;
-use crate::realize::objects::{claims, inventory::Inventory, marks::workload_of, used::retention};
+use crate::realize::objects::{inventory::Inventory, marks::workload_of, used::retention};
 
 /// The longest time for which a deletion waits until the controllers have replaced the pods with a fence.
 const REPLACED_WITHIN: Duration = Duration::from_mins(5);
@@ -66,10 +65,7 @@ impl Remover<'_> {
         let Some(observed) = inventory.source.as_ref().filter(|_| removal.deleted) else {
             return Ok(None);
         };
-        let roll = self.tenures.call_roll(key, removal.epoch).await?;
-        self.sources
-            .replace_fenced(key, observed, roll.waited >= REPLACED_WITHIN)
-            .await
+        self.sources.replace_fenced(key, observed).await
     }
 
     /// The cause of a wait while a pod that stays still needs passes. These end with the confirmation of the removal.
@@ -86,20 +82,5 @@ impl Remover<'_> {
             removal.keep == Keep::Everything && !roll.is_behind && !roll.has_old_fence;
         let waits = roll.running > 0 && !is_released && roll.waited < REPLACED_WITHIN;
         Ok(waits.then(|| "its pods with a fence are being replaced".to_owned()))
-    }
-
-    /// Deletes the claims that earlier removals of the workload have kept.
-    pub(super) async fn erase(&self, key: &WorkloadKey, removal: Removal) -> Next {
-        let cluster = self.stores.cluster;
-        // The same rule in the ledger binds only an honest leader, and only these removals get a certificate.
-        if key.owner == cluster.owner || !removal.deleted || !self.may_remove(key, removal).await {
-            return Next::Retry;
-        }
-        if let Err(error) = claims::erase(self.stores.objects, key).await {
-            warn!(workload = %key, %error, "cannot erase the claims of a deleted workload, retrying");
-            return Next::Retry;
-        }
-        self.stores.workloads.forget(key);
-        self.stores.ledger.confirm_removal(key, removal.epoch).await
     }
 }

@@ -66,7 +66,11 @@ pub(crate) async fn remove(
 ) -> Result<Removed, CallError> {
     let mut waves: BTreeMap<u8, Vec<(ObjectId, Entry)>> = BTreeMap::new();
     for (id, entry) in inventory.objects.iter().filter(|(id, _)| ids.contains(id)) {
-        let wave = waves.entry(entry.wave).or_default();
+        // An owner of claims is gone only after these claims, which wait for the movers that mount them.
+        let is_mover = id.is("apps", "Deployment") && is_added_by_driver(&id.name, key);
+        let wave = waves
+            .entry(if is_mover { u8::MAX } else { entry.wave })
+            .or_default();
         wave.push((id.clone(), entry.clone()));
     }
     let mut removed = Removed::default();

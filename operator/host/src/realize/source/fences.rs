@@ -1,8 +1,8 @@
 //! Gives the pods of a source their fences, and takes the fences away again. Both replace the pods, one after the other.
 //!
-//! The hold requires fences only after a dry run has shown that the webhook adds them, and that the cluster admits the result. So a webhook
-//! that the API server cannot reach, or a fence that a namespace forbids, stops no pod. If a pod still keeps crashing with its
-//! first fence, the host takes the fences away again.
+//! The hold requires fences only after a dry run has shown that the webhook adds them and that the cluster admits the result, and after a
+//! [`trial`](super::trial). If a pod still does not start with its first fence, the host takes the fences away again, unless the ledger
+//! counts on them.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use hanse_core::{
 use hanse_operator_member::cluster::CallError;
 use serde_json::Value;
 
-use super::Sources;
+use super::{Pending, Sources};
 use crate::realize::{
     build::verify::Verified,
     objects::{
@@ -38,10 +38,13 @@ pub(super) struct Fencing {
     admission: Admission,
     /// A pod of each object, by the object's title.
     test_pods: Vec<(String, Value)>,
+    trial_pods: Vec<Value>,
     epoch: Epoch,
     generation: Generation,
-    /// Whether the ledger still counts on pods without a hard stop.
-    is_unconfirmed: bool,
+    /// Whether the fences are to have a hard stop, which the source confirms to the ledger.
+    stops_hard: bool,
+    /// Whether the ledger counts on that hard stop.
+    is_confirmed: bool,
 }
 
 impl Fencing {
@@ -58,37 +61,20 @@ impl Fencing {
             .tenure
             .as_ref()
             .is_some_and(|orders| orders.grace.is_some());
+        let manifests = verified.written().manifests.iter();
+        let trial_pods =
+            manifests.filter_map(|manifest| admission.trial_pod(&manifest.object().into()));
+        let stops_hard = verified.spec().stops_hard();
         Self {
             admission: admission.clone(),
             test_pods: test_pods.collect(),
+            trial_pods: trial_pods.collect(),
             epoch: placement.epoch,
             generation: placement.generation,
-            is_unconfirmed: has_grace && verified.spec().stops_hard(),
+            stops_hard,
+            is_confirmed: stops_hard && !has_grace,
         }
     }
-}
-
-/// Makes the hold require fences, or no longer require them. Returns why it cannot require them yet.
-pub(super) async fn require(
-    holder: &Holder<'_>,
-    fencing: Option<&Fencing>,
-    are_movers_ready: bool,
-) -> Result<Option<String>, CallError> {
-    if let Some(fencing) = fencing
-        && !holder.requires_fences().await?
-    {
-        // A mover that runs proves that the nodes can pull the fence's image.
-        if !are_movers_ready {
-            return Ok(Some(
-                "its pods get their fences once the movers are ready".to_owned(),
-            ));
-        }
-        if let Some(obstacle) = test_webhook(holder, fencing).await? {
-            return Ok(Some(obstacle));
-        }
-    }
-    holder.require_fences(fencing.is_some()).await?;
-    Ok(None)
 }
 
 async fn test_webhook(holder: &Holder<'_>, fencing: &Fencing) -> Result<Option<String>, CallError> {
@@ -108,6 +94,40 @@ async fn test_webhook(holder: &Holder<'_>, fencing: &Fencing) -> Result<Option<S
 }
 
 impl Sources<'_> {
+    /// Makes the hold require fences, or no longer require them. Only a source that runs gets passes, so only `with_trial` starts trial
+    /// pods. Returns why the hold cannot require fences yet.
+    pub(super) async fn require_fences(
+        &self,
+        holder: &Holder<'_>,
+        fencing: Option<&Fencing>,
+        are_movers_ready: bool,
+        with_trial: bool,
+    ) -> Pending {
+        if let Some(fencing) = fencing
+            && !holder.requires_fences().await?
+        {
+            // A mover that runs proves that the nodes can pull the fence's image.
+            if !are_movers_ready {
+                return Ok(Some(
+                    "its pods get their fences once the movers are ready".to_owned(),
+                ));
+            }
+            if let Some(obstacle) = test_webhook(holder, fencing).await? {
+                return Ok(Some(obstacle));
+            }
+            // Fences that the ledger counts on are required again at once, also if somebody has deleted the hold.
+            if with_trial
+                && !fencing.is_confirmed
+                && let Some(obstacle) = self.try_fences(holder, &fencing.trial_pods).await?
+            {
+                return Ok(Some(obstacle));
+            }
+            self.end_trial(holder.key, holder.namespace).await?;
+        }
+        holder.require_fences(fencing.is_some()).await?;
+        Ok(None)
+    }
+
     /// Replaces the next pod that lacks its fence. Returns what remains to be done, in words.
     pub(super) async fn replace_unfenced(
         &self,
@@ -129,7 +149,7 @@ impl Sources<'_> {
             return Ok(Some(step));
         }
         let Some(first) = unfenced.first() else {
-            if fencing.is_unconfirmed {
+            if fencing.stops_hard && !fencing.is_confirmed {
                 let (workload, generation) = (holder.key.clone(), fencing.generation);
                 let confirmation = Command::ConfirmFences {
                     workload,
@@ -173,7 +193,7 @@ impl Sources<'_> {
             .filter(|pod| Admission::has_fence(pod) && is_replaced(pod));
         let starting = fenced.find(|pod| !is_ready(pod));
         let result = match starting {
-            Some(pod) if keeps_crashing(pod) => Some(FenceTrial::Failed {
+            Some(pod) if fails_to_start(pod) => Some(FenceTrial::Failed {
                 epoch: fencing.epoch,
                 generation: fencing.generation,
                 pod: name_of(pod).to_owned(),
@@ -215,7 +235,7 @@ impl Sources<'_> {
         else {
             return Ok(None);
         };
-        if (epoch, generation) != (fencing.epoch, fencing.generation) {
+        if (epoch, generation) != (fencing.epoch, fencing.generation) || fencing.is_confirmed {
             return Ok(None);
         }
         holder.require_fences(false).await?;
@@ -225,7 +245,7 @@ impl Sources<'_> {
             .filter(|pod| Admission::has_fence(pod))
             .collect();
         // A pod that crashes serves nobody, and its disruption budget may forbid an eviction.
-        if let Some(crashing) = fenced.iter().find(|pod| keeps_crashing(pod)) {
+        if let Some(crashing) = fenced.iter().find(|pod| fails_to_start(pod)) {
             holder
                 .objects
                 .delete_pod(crashing, Actor::of(holder.cluster))
@@ -234,43 +254,46 @@ impl Sources<'_> {
             evict_next(holder, &pods, &fenced).await?;
         }
         Ok(Some(format!(
-            "pod '{pod}' kept crashing with its fence, so the pods run without fences. A program that must be process 1, such as \
-             s6-overlay, cannot have a fence: change the image, or run `kubectl hanse federate` without --restart"
+            "pod '{pod}' kept crashing with its fence or got no pass, so the pods run without fences. A fence has to reach port 7444 of \
+             the operators, and a program that must be process 1, such as s6-overlay, cannot have a fence: change that, or run \
+             `kubectl hanse federate` without --restart"
         )))
     }
 
-    /// Replaces the next pod with a fence, before the deletion of its workload ends the passes. With `is_overdue`, it waits for no budget
-    /// and no other pod. Returns the cause of a wait.
+    /// Replaces the next pod with a fence, before the deletion of its workload ends the passes. Returns the cause of a wait.
     pub(in crate::realize) async fn replace_fenced(
         &self,
         key: &WorkloadKey,
         observed: &Observed,
-        is_overdue: bool,
-    ) -> Result<Option<String>, CallError> {
+    ) -> Pending {
         let Some(holder) = self.holder(key, observed) else {
             return Ok(None);
         };
         holder.require_fences(false).await?;
+        self.end_trial(key, holder.namespace).await?;
         self.make_database_plain(observed).await?;
         let pods = holder.pods().await?;
         let fenced: Vec<_> = pods
             .iter()
             .filter(|pod| Admission::has_fence(pod))
             .collect();
-        if is_overdue {
-            for pod in &fenced {
-                holder
-                    .objects
-                    .delete_pod(pod, Actor::of(holder.cluster))
-                    .await?;
-            }
-        }
-        if fenced.is_empty() || is_overdue {
+        if fenced.is_empty() {
             return Ok(None);
         }
+        // A pod that waits for its fence or its guard has never served, and a disruption budget may forbid its eviction.
+        for pod in fenced
+            .iter()
+            .filter(|pod| pod["status"]["phase"] == "Pending")
+        {
+            holder
+                .objects
+                .delete_pod(pod, Actor::of(holder.cluster))
+                .await?;
+        }
         let step = evict_next(&holder, &pods, &fenced).await?;
+        let all = deletion_of(holder.namespace, &fenced);
         Ok(Some(format!(
-            "its pods with a fence are being replaced; {step}"
+            "its pods with a fence are being replaced one by one, or all at once by {all}; {step}"
         )))
     }
 
@@ -310,9 +333,10 @@ async fn evict_next(
         .rev()
         .collect();
     candidates.sort_by_key(|pod| is_ready(pod));
-    let mut state =
-        "Hanse restarts no pod of a Job and no pod without a controller: let it end, or delete it"
-            .to_owned();
+    let by_hand = deletion_of(holder.namespace, outdated);
+    let mut state = format!(
+        "Hanse restarts no pod of a Job and no pod without a controller: let it end, or run {by_hand}"
+    );
     for pod in candidates {
         let name = name_of(pod);
         match holder
@@ -323,13 +347,24 @@ async fn evict_next(
             Ok(()) => return Ok(format!("pod '{name}' restarts")),
             Err(CallError::Throttled) => {
                 state = format!(
-                    "a PodDisruptionBudget forbids the eviction of '{name}': if that lasts, delete the pod yourself"
+                    "a PodDisruptionBudget forbids the eviction of '{name}': if that lasts, run {by_hand}"
                 );
             }
             Err(error) => state = format!("pod '{name}' cannot be evicted: {error}"),
         }
     }
     Ok(state)
+}
+
+/// The command that deletes the first of these pods, as many as fit into a message.
+fn deletion_of(namespace: &str, pods: &[&Value]) -> String {
+    const NAMED_PODS: usize = 6;
+    let names: Vec<_> = pods
+        .iter()
+        .take(NAMED_PODS)
+        .map(|pod| name_of(pod))
+        .collect();
+    format!("`kubectl -n {namespace} delete pod {}`", names.join(" "))
 }
 
 pub(super) fn name_of(pod: &Value) -> &str {
@@ -341,13 +376,22 @@ fn is_ready(pod: &Value) -> bool {
     conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }
 
-fn keeps_crashing(pod: &Value) -> bool {
-    let mut containers = pod["status"]["containerStatuses"]
-        .as_array()
-        .into_iter()
-        .flatten();
+/// Whether a container keeps crashing, or the fence has had no pass in the minute of its startup probe, or its image cannot be pulled.
+fn fails_to_start(pod: &Value) -> bool {
+    let statuses = |field: &str| pod["status"][field].as_array().into_iter().flatten();
+    let keeps_crashing =
+        |container: &Value| container["restartCount"].as_u64() >= Some(CRASHES_TO_FAIL);
+    let is_stuck_fence = |container: &Value| {
+        container["name"]
+            .as_str()
+            .is_some_and(|name| name.starts_with("hanse-fence"))
+            && container["started"] != true
+            && (container["restartCount"].as_u64() > Some(0)
+                || container["state"]["waiting"]["reason"] == "ImagePullBackOff")
+    };
     !is_ready(pod)
-        && containers.any(|container| container["restartCount"].as_u64() >= Some(CRASHES_TO_FAIL))
+        && (statuses("containerStatuses").any(keeps_crashing)
+            || statuses("initContainerStatuses").any(is_stuck_fence))
 }
 
 /// Whether a controller replaces the pod, and loses no work by that.

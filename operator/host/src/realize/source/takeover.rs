@@ -2,15 +2,19 @@
 //!
 //! Either way the pods restart once, because their fences move between their templates and the webhook.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use hanse_core::{
     command::Command,
     data::DatabaseSetup,
-    id::WorkloadKey,
+    id::{Epoch, WorkloadKey},
     rollout::Steering,
-    source::helm::{OF_HANSE, OF_HELM},
-    workload::{Manifest, Source},
+    source::{
+        SHARED_ANNOTATION,
+        helm::{OF_HANSE, OF_HELM},
+    },
+    statement::Statement,
+    workload::{Manifest, ScalePath, Source, WorkloadSpec},
 };
 use hanse_crds::names;
 use hanse_operator_member::cluster::{CallError, allows_sources, applying, optional};
@@ -26,9 +30,9 @@ use crate::realize::{
     build::Built,
     ledger::LOOK_AGAIN,
     objects::{
-        Actor, Write,
+        Actor, Write, claims,
         id::ObjectId,
-        inventory::{Entry, FenceTrial, Observed},
+        inventory::{Entry, FenceTrial, Inventory, Observed},
         marks::{self, Marks},
     },
 };
@@ -49,13 +53,23 @@ const RELEASED_WITHIN: Duration = Duration::from_secs(20);
 /// The objects that a new source has yet to hand to its tool.
 pub(super) struct Handover {
     source: Source,
-    /// Each object as the tool would have deployed it, with its version.
-    objects: Vec<(ObjectId, String, Value)>,
+    objects: Vec<Deployed>,
+}
+
+/// An object as the source's tool would have deployed it.
+pub(super) struct Deployed {
+    pub(super) id: ObjectId,
+    pub(super) version: String,
+    pub(super) object: Value,
+    /// Whether the application only names it.
+    pub(super) is_shared: bool,
+    /// For a Secret that a controller makes: the object that owns it, with that object's `apiVersion`.
+    maker: Option<(ObjectId, String)>,
 }
 
 impl Handover {
     pub(super) fn ids(&self) -> impl Iterator<Item = ObjectId> {
-        self.objects.iter().map(|(id, ..)| id.clone())
+        self.objects.iter().map(|deployed| deployed.id.clone())
     }
 }
 
@@ -104,7 +118,7 @@ fn as_applied_by_hanse(id: &ObjectId, object: &DynamicObject, api_version: &str)
 impl Sources<'_> {
     /// The rest of a takeover by this member; `None` if the ledger has its confirmation.
     pub(super) fn due_handover(&self, built: &Built<'_>) -> Option<Handover> {
-        let (verified, cluster) = (&built.verified, self.stores.cluster);
+        let verified = &built.verified;
         let (key, written, namespace) = (
             verified.key(),
             verified.written(),
@@ -123,22 +137,37 @@ impl Sources<'_> {
         if !is_open && (source.takeovers == 0 || !written.manifests.iter().any(is_applied)) {
             return None;
         }
+        let mut objects = self.as_deployed(built)?;
+        objects.retain(|deployed| applied.contains_key(&deployed.id));
+        Some(Handover { source, objects })
+    }
+
+    /// The workload's objects with this cluster's overrides and class names, and without Hanse's additions.
+    pub(super) fn as_deployed(&self, built: &Built<'_>) -> Option<Vec<Deployed>> {
+        let (verified, cluster) = (&built.verified, self.stores.cluster);
+        let (key, written, namespace) = (
+            verified.key(),
+            verified.written(),
+            &verified.consent().namespace,
+        );
+        let source = written.source.as_deref()?;
         let attributes = self.stores.terms.attributes.borrow().clone()?;
         let overridden = written
             .in_member(|label| attributes.label((&cluster.member, &cluster.owner), label))
             .ok()?;
         let mut objects = Vec::new();
-        for manifest in overridden
-            .as_ref()
-            .unwrap_or(written)
-            .manifests
-            .iter()
-            .filter(|it| is_applied(it))
-        {
-            let (id, mut object) = (
-                ObjectId::of(manifest, namespace),
-                source.deployed(manifest.object().into(), namespace),
-            );
+        for manifest in &overridden.as_ref().unwrap_or(written).manifests {
+            let id = ObjectId::of(manifest, namespace);
+            let maker = written
+                .maker_of_secret(&manifest.name)
+                .filter(|_| id.is("", "Secret"));
+            let mut object = Value::from(manifest.object());
+            let is_shared = !object["metadata"]["annotations"][SHARED_ANNOTATION].is_null();
+            // The tool has not made the Secret of a controller either.
+            if maker.is_some() {
+                object["metadata"]["annotations"][SHARED_ANNOTATION] = json!(names::TRUE);
+            }
+            let mut object = source.deployed(object, namespace);
             let local = built
                 .objects
                 .iter()
@@ -161,9 +190,71 @@ impl Sources<'_> {
                     )
                 });
             }
-            objects.push((id, version_of(manifest), object));
+            objects.push(Deployed {
+                id,
+                version: version_of(manifest),
+                object,
+                is_shared,
+                maker: maker
+                    .map(|maker| (ObjectId::of(maker, namespace), maker.api_version.clone())),
+            });
         }
-        Some(Handover { source, objects })
+        Some(objects)
+    }
+
+    /// Applies an object under the name of the source's tool.
+    pub(super) async fn deploy(
+        &self,
+        source: &Source,
+        deployed: &Deployed,
+    ) -> Result<(), CallError> {
+        let Deployed {
+            id,
+            version,
+            object,
+            ..
+        } = deployed;
+        let tool = if source.helm_release.is_some() {
+            "helm"
+        } else {
+            "kubectl"
+        };
+        let (how, actor) = (
+            PatchParams::apply(tool).force(),
+            Actor::of(self.stores.cluster),
+        );
+        let written = self
+            .stores
+            .objects
+            .write(id, version, object, Write::Apply(&how), actor)
+            .await;
+        match written {
+            // The API server quotes the values that it refuses.
+            Err(CallError::Refused { code, .. }) if id.is("", "Secret") => {
+                Err(CallError::Refused {
+                    code,
+                    message: format!("the API server refuses {id}"),
+                })
+            }
+            written => written.map(drop),
+        }
+    }
+
+    /// Makes a custom object the owner of its Secret, because its controller may refuse any other Secret of that name.
+    pub(super) async fn give_to_maker(&self, secret: &Deployed) -> Result<(), CallError> {
+        let Some((maker, api_version)) = &secret.maker else {
+            return Ok(());
+        };
+        let (objects, version) = (
+            self.stores.objects,
+            api_version.rsplit('/').next().unwrap_or_default(),
+        );
+        let Some(found) = objects.get(maker, version).await? else {
+            return Ok(());
+        };
+        let owner = json!({"apiVersion": api_version, "kind": maker.kind, "name": maker.name, "uid": found.uid(), "controller": true});
+        let patch = json!({"metadata": {"ownerReferences": [owner]}});
+        objects.merge(&secret.id, &secret.version, &patch).await
     }
 
     /// Whether this cluster can be a source. Until then it stays an ordinary host, so that a takeover stops no application.
@@ -188,24 +279,23 @@ impl Sources<'_> {
         handover: &Handover,
     ) -> Result<(), CallError> {
         let (objects, actor) = (self.stores.objects, Actor::of(self.stores.cluster));
-        let tool = PatchParams::apply(if handover.source.helm_release.is_some() {
-            "helm"
-        } else {
-            "kubectl"
-        })
-        .force();
-        for (id, version, object) in &handover.objects {
+        for deployed in &handover.objects {
+            let Deployed {
+                id,
+                version,
+                object,
+                ..
+            } = deployed;
             self.replace_if_templates_differ(id, version, object)
                 .await?;
-            objects
-                .write(id, version, object, Write::Apply(&tool), actor)
-                .await?;
+            self.deploy(&handover.source, deployed).await?;
             // Hanse gives up its other fields, which would conflict with the tool's next change.
             let labelled = json!({"apiVersion": object["apiVersion"], "kind": id.kind, "metadata": {"name": id.name, "labels": marks::labels(key)}});
             objects
                 .write(id, version, &labelled, Write::Apply(&applying()), actor)
                 .await?;
             self.drop_changed_fields(id, version).await?;
+            self.give_to_maker(deployed).await?;
         }
         self.relabel_records(key, &handover.source, (OF_HANSE, OF_HELM))
             .await?;
@@ -242,7 +332,7 @@ impl Sources<'_> {
             return Ok(());
         }
         let annotations = marks::ANNOTATIONS.map(|name| (name, Value::Null));
-        let metadata = json!({"resourceVersion": found.resource_version(), "managedFields": entries, "annotations": std::collections::BTreeMap::from(annotations)});
+        let metadata = json!({"resourceVersion": found.resource_version(), "managedFields": entries, "annotations": BTreeMap::from(annotations)});
         self.stores
             .objects
             .merge(id, version, &json!({"metadata": metadata}))
@@ -268,15 +358,15 @@ impl Sources<'_> {
         }) {
             return Ok(());
         }
-        optional(
-            objects
-                .api(id, version)
-                .await?
-                .delete(&id.name, &DeleteParams::orphan()),
-        )
-        .await?;
         let gone = async {
-            while objects.get(id, version).await?.is_some() {
+            while let Some(found) = objects.get(id, version).await? {
+                // With `whenDeleted: Delete`, its controller may own the claims again after the garbage collector has released them.
+                if found.metadata.deletion_timestamp.is_none()
+                    && claims::retain(objects, id, version, &found).await?
+                {
+                    let api = objects.api(id, version).await?;
+                    optional(api.delete(&id.name, &DeleteParams::orphan())).await?;
+                }
                 sleep(LOOK_AGAIN).await;
             }
             Ok(())
@@ -292,8 +382,7 @@ impl Sources<'_> {
         built: &Built<'_>,
         observed: &Observed,
     ) -> Result<Option<String>, CallError> {
-        let (verified, objects) = (&built.verified, self.stores.objects);
-        let key = verified.key();
+        let (verified, key) = (&built.verified, built.verified.key());
         if let Some(holder) = self
             .holder(key, observed)
             .filter(|_| verified.placement().prepared)
@@ -304,43 +393,106 @@ impl Sources<'_> {
         let Some(source) = verified.spec().source.as_deref() else {
             return Ok(None);
         };
+        if !allows_sources(self.stores.client, &observed.namespace).await? {
+            return Ok(Some(super::missing_label(&observed.namespace)));
+        }
         self.relabel_records(key, source, (OF_HELM, OF_HANSE))
             .await?;
         self.release_database(observed).await?;
-        let manifests = verified.spec().manifests.iter().map(|manifest| {
-            (
-                ObjectId::of(manifest, &observed.namespace),
-                version_of(manifest),
-            )
-        });
-        let ids: std::collections::BTreeMap<_, _> =
-            manifests.chain(observed.objects.iter().cloned()).collect();
-        for (id, version) in &ids {
-            let Some(found) = objects.get(id, version).await? else {
-                continue;
-            };
-            if marks::workload_of(&found.metadata).is_none()
-                && (id.is("", "PersistentVolumeClaim") || is_of(source, &found))
-            {
-                let marks = Marks::of(key, verified.placement().epoch);
-                let api_version = found
-                    .types
-                    .as_ref()
-                    .map_or("v1", |types| &types.api_version);
-                let metadata = json!({
-                    "resourceVersion": found.resource_version(), "managedFields": as_applied_by_hanse(id, &found, api_version),
-                    "labels": marks.labels, "annotations": std::collections::BTreeMap::from(marks.annotations),
-                });
-                objects
-                    .merge(id, version, &json!({"metadata": metadata}))
-                    .await?;
-            }
+        for (id, version) in &objects_of(verified.spec(), observed) {
+            self.adopt(key, verified.placement().epoch, source, (id, version))
+                .await?;
             if let Some(wanted) = built.objects.iter().find(|wanted| wanted.id == *id) {
                 self.replace_if_templates_differ(id, version, &wanted.object)
                     .await?;
             }
         }
         Ok(None)
+    }
+
+    /// Gives an object of a former source Hanse's marks, and the fields of its deployers. Returns whether it is the workload's.
+    async fn adopt(
+        &self,
+        key: &WorkloadKey,
+        epoch: Epoch,
+        source: &Source,
+        (id, version): (&ObjectId, &str),
+    ) -> Result<bool, CallError> {
+        let Some(found) = self.stores.objects.get(id, version).await? else {
+            return Ok(false);
+        };
+        if let Some(workload) = marks::workload_of(&found.metadata) {
+            return Ok(workload == *key);
+        }
+        if !id.is("", claims::CLAIM) && !is_of(source, &found) {
+            return Ok(false);
+        }
+        let marks = Marks::of(key, epoch);
+        let api_version = found
+            .types
+            .as_ref()
+            .map_or("v1", |types| &types.api_version);
+        let metadata = json!({
+            "resourceVersion": found.resource_version(), "managedFields": as_applied_by_hanse(id, &found, api_version),
+            "labels": marks.labels, "annotations": BTreeMap::from(marks.annotations),
+        });
+        self.stores
+            .objects
+            .merge(id, version, &json!({"metadata": metadata}))
+            .await?;
+        Ok(true)
+    }
+
+    /// For a removal in a former source: enters the objects of its outdated release into `inventory`, except the claims. Returns whether
+    /// this member is a former source, whose hold then stays closed until these objects are gone.
+    pub(in crate::realize) async fn take_back_to_remove(
+        &self,
+        key: &WorkloadKey,
+        inventory: &mut Inventory,
+        epoch: Epoch,
+    ) -> Result<bool, CallError> {
+        let (Some(observed), Some(slice)) = (inventory.source.clone(), self.stores.ledger.slice())
+        else {
+            return Ok(false);
+        };
+        let owned = slice
+            .workload(key)
+            .filter(|owned| owned.is_signed(key, &slice));
+        let Some((owned, source)) =
+            owned.and_then(|owned| Some((owned, owned.spec.source.as_deref()?)))
+        else {
+            return Ok(false);
+        };
+        if source.member == self.stores.cluster.member
+            || !allows_sources(self.stores.client, &observed.namespace).await?
+        {
+            return Ok(false);
+        }
+        // A leader could show an earlier version, from the time before this member became the source.
+        let current = Statement::Current {
+            workload: key.clone(),
+            signature: owned.proof.signature,
+        };
+        if !owned.removed
+            && let Err(why) = self.stores.uplink.certify(current).await
+        {
+            return Err(CallError::Unavailable(format!(
+                "the move of its source is not certified: {why}"
+            )));
+        }
+        if let Some(holder) = self.holder(key, &observed) {
+            holder.close(true).await?;
+        }
+        self.relabel_records(key, source, (OF_HELM, OF_HANSE))
+            .await?;
+        self.release_database(&observed).await?;
+        for (id, version) in objects_of(&owned.spec, &observed) {
+            if !id.is("", claims::CLAIM) && self.adopt(key, epoch, source, (&id, &version)).await? {
+                let entry = entry_of(&id, &version);
+                inventory.objects.entry(id).or_insert(entry);
+            }
+        }
+        Ok(true)
     }
 
     /// The inventory's entries for the objects that have left the release since, so that they are pruned.
@@ -351,19 +503,12 @@ impl Sources<'_> {
                 .iter()
                 .all(|manifest| manifest.id() != id.manifest())
         });
-        let entry = |id: &ObjectId, version: &str| Entry {
-            version: version.to_owned(),
-            wave: id.group_kind().wave(),
-            made: true,
-            stop: None,
-            scale: hanse_core::workload::ScalePath::default(),
-        };
-        left.map(|(id, version)| (id.clone(), entry(id, version)))
+        left.map(|(id, version)| (id.clone(), entry_of(id, version)))
             .collect()
     }
 
     /// Ends the hold of a former source, once its objects are those of an ordinary host.
-    pub(super) async fn forget_source(
+    pub(in crate::realize) async fn forget_source(
         &self,
         key: &WorkloadKey,
         observed: &Observed,
@@ -371,11 +516,34 @@ impl Sources<'_> {
         let mut inventory = self.stores.inventories.get(key).unwrap_or_default();
         if let Some(holder) = self.holder(key, observed) {
             holder.remove().await?;
+            self.unlabel_namespace(&observed.namespace).await?;
         }
         (inventory.source, inventory.fence_trial) = (None, None);
         self.stores.inventories.store(key, inventory).await?;
         self.stores.live.sources.lock().remove(key);
         Ok(())
+    }
+}
+
+/// The objects of a former source's release, and of the workload's present version, each with its version.
+fn objects_of(spec: &WorkloadSpec, observed: &Observed) -> BTreeMap<ObjectId, String> {
+    let manifests = spec.manifests.iter();
+    let present = manifests.map(|manifest| {
+        (
+            ObjectId::of(manifest, &observed.namespace),
+            version_of(manifest),
+        )
+    });
+    present.chain(observed.objects.iter().cloned()).collect()
+}
+
+fn entry_of(id: &ObjectId, version: &str) -> Entry {
+    Entry {
+        version: version.to_owned(),
+        wave: id.group_kind().wave(),
+        made: true,
+        stop: None,
+        scale: ScalePath::default(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Finds the kinds that a capture takes, and the objects of a source that it cannot take.
 
-use std::{io::Read as _, time::Duration};
+use std::{io::Read as _, ops::ControlFlow, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use flate2::read::GzDecoder;
@@ -9,17 +9,18 @@ use hanse_core::{
     source::{KINDS, is_incidental, stays_behind_beside},
     workload::{GroupKind, Source},
 };
-use hanse_operator_member::cluster::{CallError, bounded, optional};
+use hanse_operator_member::cluster::{CallError, bounded};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject, ListParams, ObjectMeta},
     core::GroupVersionKind,
 };
-use serde::Deserialize;
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::pages::List;
 use crate::observe::rights::{ServedKind, served_kinds};
 
 /// The most objects of one kind that a label selector may match.
@@ -31,6 +32,19 @@ const SURVEY_EVERY: Duration = Duration::from_mins(1);
 /// A record is a Secret of at most 1 MiB, and text shrinks to about a tenth.
 const MAX_RECORD_BYTES: u64 = 16 << 20;
 
+/// The parser holds a whole document, at up to two events of 128 bytes for each mark of YAML's structure: 25 MiB. A CRD of 1 MiB has
+/// about half as many marks.
+const MAX_DOCUMENT_MARKS: usize = 100_000;
+
+/// Each alias may make the parser pass over its document again. This many steps take about a second.
+const MAX_ALIAS_STEPS: usize = 100_000_000;
+
+/// Sixteen times the manifests of a workload.
+const MAX_RENDERED: usize = 4_096;
+
+/// An `apiVersion` is the longest name: a group of 253 bytes, a slash and a version of 63 bytes.
+const MAX_NAME_BYTES: usize = 253 + 1 + 63;
+
 /// The application in its cluster.
 #[derive(Clone, Copy)]
 pub(super) struct Application<'a> {
@@ -41,8 +55,23 @@ pub(super) struct Application<'a> {
     pub(super) is_whole: bool,
     /// Whether the data driver copies a `Cluster` of `CloudNativePG`.
     pub(super) has_database: bool,
+    /// Whether the claims that a `StatefulSet` has kept after scaling down are copied.
+    pub(super) copies_idle_claims: bool,
     /// The manifests of the last capture.
     pub(super) captured: &'a [Value],
+}
+
+impl<'a> Application<'a> {
+    /// The whole objects of a kind that match the label selector.
+    pub(super) fn matching(self, resource: &'a ApiResource) -> List<'a> {
+        List {
+            client: self.client,
+            namespace: self.namespace,
+            resource,
+            which: ListParams::default().labels(&self.source.label_selector()),
+            is_metadata: false,
+        }
+    }
 }
 
 /// The result of the last survey.
@@ -50,6 +79,8 @@ pub(super) struct Application<'a> {
 pub(super) struct Survey {
     /// The kinds to list for each capture.
     pub(super) kinds: Vec<ApiResource>,
+    /// The namespaced kinds that the operator may list.
+    pub(super) listable: Vec<ApiResource>,
     /// The objects of other kinds and in other namespaces, each as `KIND 'NAME'`.
     pub(super) left_behind: Vec<String>,
     /// The cluster-scoped objects of the release, each with only its kind and its name.
@@ -81,7 +112,11 @@ impl Survey {
             return Ok(());
         }
         let served = served_kinds(client).await?;
+        let listable = served
+            .iter()
+            .filter(|kind| kind.is_namespaced && kind.may_list);
         let mut survey = Self {
+            listable: listable.map(|kind| kind.resource.clone()).collect(),
             kinds: taken_kinds(&served, is_whole),
             ..Self::default()
         };
@@ -136,14 +171,8 @@ impl Survey {
 
     async fn search(&mut self, application: Application<'_>, served: &[ServedKind]) {
         let Application {
-            client,
-            namespace,
-            source,
-            ..
+            namespace, source, ..
         } = application;
-        let which = ListParams::default()
-            .labels(&source.label_selector())
-            .limit(MAX_LISTED);
         for ServedKind { resource, .. } in served
             .iter()
             .filter(|kind| kind.is_namespaced && kind.may_list)
@@ -156,23 +185,27 @@ impl Survey {
             if is_taken && resource.kind != "PersistentVolumeClaim" {
                 continue;
             }
-            let api = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, resource);
-            let Ok(listed) = optional(api.list(&which)).await else {
-                self.left_behind
-                    .push(format!("any {}, which cannot be listed now", resource.kind));
-                continue;
-            };
-            let listed = listed
-                .iter()
-                .flatten()
-                .map(|object| typed(resource, object));
             // A capture names a second `Cluster` itself.
             let is_copied = |object: &Value| {
                 application.has_database && !object["metadata"]["labels"][DATABASE_LABEL].is_null()
             };
-            let left = listed
-                .filter(|object| source.leaves_behind(object, namespace) && !is_copied(object));
-            self.left_behind.extend(left.map(|object| title(&object)));
+            let mut matching = 0;
+            let note = |object: DynamicObject| {
+                let object = typed(resource, &object);
+                if source.leaves_behind(&object, namespace) && !is_copied(&object) {
+                    self.left_behind.push(title(&object));
+                }
+                matching += 1;
+                Ok(if matching < MAX_LISTED {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                })
+            };
+            if application.matching(resource).visit(note).await.is_err() {
+                self.left_behind
+                    .push(format!("any {}, which cannot be listed now", resource.kind));
+            }
         }
         self.left_behind.sort();
     }
@@ -205,7 +238,8 @@ pub(super) fn typed(resource: &ApiResource, object: &DynamicObject) -> Value {
     object
 }
 
-/// The objects of a release without its hooks. Helm stores JSON, compressed with gzip and encoded in base64.
+/// The objects of a release without its hooks, each with only its kind and its names; `None` for a record beyond the bounds.
+/// Helm stores JSON, compressed with gzip and encoded in base64.
 fn rendered_objects(record: &Secret) -> Option<Vec<Value>> {
     #[derive(Deserialize)]
     struct Release {
@@ -220,13 +254,63 @@ fn rendered_objects(record: &Secret) -> Option<Vec<Value>> {
         .read_to_end(&mut text)
         .ok()?;
     let release: Release = serde_json::from_slice(&text).ok()?;
-    let documents = serde_yaml::Deserializer::from_str(&release.manifest);
+    drop(text);
+    heads_of(&release.manifest)
+}
+
+/// A string that no alias can multiply beyond [`MAX_NAME_BYTES`].
+#[derive(Deserialize, Serialize)]
+#[serde(try_from = "String")]
+struct Name(String);
+
+impl TryFrom<String> for Name {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        (text.len() <= MAX_NAME_BYTES)
+            .then_some(Self(text))
+            .ok_or("a name is too long")
+    }
+}
+
+#[derive(Deserialize, Serialize)]
+struct Names {
+    name: Option<Name>,
+    namespace: Option<Name>,
+}
+
+/// The fields of a rendered object that a survey reads. The parser builds no value for any other field.
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Head<Items> {
+    api_version: Option<Name>,
+    kind: Option<Name>,
+    metadata: Option<Names>,
+    #[serde(skip_serializing)]
+    items: Option<Items>,
+}
+
+fn heads_of(manifest: &str) -> Option<Vec<Value>> {
+    let mut alias_steps = 0_usize;
+    for document in manifest.split("\n---\n") {
+        let count = |marks: &[u8]| document.bytes().filter(|byte| marks.contains(byte)).count();
+        let marks = count(b",:?[{-");
+        alias_steps = alias_steps.saturating_add(marks.saturating_mul(count(b"*")));
+        if marks > MAX_DOCUMENT_MARKS || alias_steps > MAX_ALIAS_STEPS {
+            return None;
+        }
+    }
     let mut objects = Vec::new();
-    for document in documents {
-        let document = Value::deserialize(document).ok()?;
-        match document["items"].as_array() {
-            Some(items) => objects.extend_from_slice(items),
-            None => objects.push(document),
+    for document in serde_yaml::Deserializer::from_str(manifest) {
+        let Some(head) = Option::<Head<Vec<Head<IgnoredAny>>>>::deserialize(document).ok()? else {
+            continue;
+        };
+        if objects.len() + head.items.as_ref().map_or(1, Vec::len) > MAX_RENDERED {
+            return None;
+        }
+        match &head.items {
+            Some(items) => objects.extend(items.iter().map(|item| json!(item))),
+            None => objects.push(json!(head)),
         }
     }
     Some(objects)
@@ -236,4 +320,34 @@ pub(super) fn title(object: &Value) -> String {
     let [kind, name] = [&object["kind"], &object["metadata"]["name"]]
         .map(|text| text.as_str().unwrap_or_default());
     format!("{kind} '{name}'")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_yields_only_the_names_of_its_objects() {
+        let manifest = "---\n# Source: empty.yaml\n---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: a, labels: {b: c}}\n\
+            data: {d: e}\n---\nkind: List\nitems:\n- {apiVersion: v1, kind: Secret, metadata: {name: f, namespace: g}}\n";
+        let expected = vec![
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": null}}),
+            json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "f", "namespace": "g"}}),
+        ];
+        assert_eq!(heads_of(manifest), Some(expected));
+    }
+
+    #[test]
+    fn a_record_beyond_a_bound_is_not_read() {
+        let manifests = [
+            format!("data: [{}]", "0,".repeat(MAX_DOCUMENT_MARKS)),
+            format!("a: &a b\ndata: [{}]", "*a,".repeat(MAX_ALIAS_STEPS.isqrt())),
+            format!("kind: {}", "a".repeat(MAX_NAME_BYTES + 1)),
+            "---\nkind: Secret\n".repeat(MAX_RENDERED + 1),
+        ];
+        assert_eq!(
+            manifests.map(|manifest| heads_of(&manifest)),
+            [None, None, None, None]
+        );
+    }
 }

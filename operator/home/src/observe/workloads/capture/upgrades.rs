@@ -133,7 +133,7 @@ impl Observer<'_> {
         }
     }
 
-    async fn steer(&self, workload: WorkloadKey, request: Steering) -> bool {
+    pub(super) async fn steer(&self, workload: WorkloadKey, request: Steering) -> bool {
         let is_attached = self.uplink.standing().borrow().attached;
         is_attached
             && timeout(

@@ -1,0 +1,144 @@
+//! Makes the missing objects of a source again from the last capture, once its owner asks for that.
+//!
+//! An object that exists is written only if it has replaced the captured object or is older than that. So a restore undoes no upgrade.
+
+use std::sync::Arc;
+
+use hanse_core::{
+    command::Command,
+    id::{Epoch, WorkloadKey},
+    isolation,
+    rollout::Steering,
+    source::SHARED_ANNOTATION,
+    watermark::Watermark,
+    workload::Source,
+};
+use hanse_crds::names;
+use hanse_operator_member::cluster::CallError;
+use kube::{ResourceExt as _, api::DynamicObject};
+use serde_json::json;
+
+use super::{Pending, Sources, bind, takeover::Deployed};
+use crate::realize::{
+    build::Built,
+    objects::{claims::CLAIM, id::ObjectId, inventory::Observed},
+};
+
+/// An owner's order to restore.
+pub(super) struct Restore {
+    asked: Epoch,
+    source: Source,
+    watermark: Arc<Watermark>,
+    objects: Vec<Deployed>,
+}
+
+impl Restore {
+    fn replaces(&self, kind: &str, found: &DynamicObject) -> bool {
+        self.watermark
+            .is_replaced_by(&json!({"kind": kind, "metadata": found.metadata}))
+    }
+}
+
+impl Sources<'_> {
+    /// The restore that the ledger awaits from this member.
+    pub(super) fn due_restore(&self, built: &Built<'_>) -> Option<Restore> {
+        let slice = self.stores.ledger.slice()?;
+        let owned = slice.workload(built.verified.key())?;
+        Some(Restore {
+            asked: owned.restore()?,
+            source: built.verified.spec().source.as_deref()?.clone(),
+            watermark: Arc::new(owned.watermark().cloned().unwrap_or_default()),
+            objects: self.as_deployed(built)?,
+        })
+    }
+
+    /// Notes each claim that lacks the data, before a restored object can start a pod on that claim.
+    pub(super) async fn give_up_claims(
+        &self,
+        restore: &Restore,
+        built: &Built<'_>,
+        observed: &mut Observed,
+    ) -> Result<(), CallError> {
+        for name in built.verified.spec().copied_claims() {
+            let id = ObjectId::named(&observed.namespace, ("", CLAIM), &name);
+            let found = self.stores.objects.get(&id, "v1").await?;
+            let is_lost = |found: DynamicObject| {
+                found.metadata.deletion_timestamp.is_some()
+                    || observed.runs && restore.replaces(CLAIM, &found)
+            };
+            if found.is_none_or(is_lost) {
+                observed.claims.give_up(&name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the cause of a wait.
+    pub(super) async fn restore(&self, key: &WorkloadKey, restore: &Restore) -> Pending {
+        let stores = self.stores;
+        bind(
+            &stores.objects.bindings,
+            stores.cluster,
+            key.namespace.as_str(),
+        )
+        .await?;
+        let (mut wait, mut written) = (None, Vec::new());
+        for deployed in &restore.objects {
+            let id = &deployed.id;
+            let found = stores.objects.get(id, &deployed.version).await?;
+            match found {
+                Some(found) if found.metadata.deletion_timestamp.is_some() => {
+                    wait = Some(format!("{id} is still being deleted"));
+                }
+                Some(found) if !may_overwrite(key, restore, deployed, &found) => {}
+                Some(_) | None if !self.is_confined(key, deployed).await? => {}
+                Some(_) | None => {
+                    self.deploy(&restore.source, deployed).await?;
+                    written.push(deployed);
+                }
+            }
+        }
+        for deployed in written {
+            self.give_to_maker(deployed).await?;
+        }
+        if wait.is_none() {
+            let request = Steering::ConfirmRestore {
+                asked: restore.asked,
+            };
+            let workload = key.clone();
+            stores
+                .ledger
+                .confirm(Command::Steer { workload, request })
+                .await;
+        }
+        Ok(wait)
+    }
+
+    /// Whether the object stays within the workload's namespace. Kubernetes itself makes the token of a `ServiceAccount`.
+    async fn is_confined(&self, key: &WorkloadKey, deployed: &Deployed) -> Result<bool, CallError> {
+        let (kind, object) = (deployed.id.group_kind(), &deployed.object);
+        Ok(self
+            .stores
+            .objects
+            .kind(&kind, &deployed.version)
+            .await?
+            .namespaced
+            && isolation::check_namespaced(&kind, object, key.namespace.as_str(), false).is_ok()
+            && object["type"] != "kubernetes.io/service-account-token")
+    }
+}
+
+/// A claim gets its data from its mover. An object outside the release belongs to its cluster, or to another workload.
+fn may_overwrite(
+    key: &WorkloadKey,
+    restore: &Restore,
+    deployed: &Deployed,
+    found: &DynamicObject,
+) -> bool {
+    let of_workload = found.labels().get(names::WORKLOAD_LABEL);
+    restore.replaces(&deployed.id.kind, found)
+        && deployed.id.kind != CLAIM
+        && !deployed.is_shared
+        && !found.annotations().contains_key(SHARED_ANNOTATION)
+        && of_workload.is_none_or(|label| *label == key.id())
+}

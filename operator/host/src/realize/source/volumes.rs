@@ -1,0 +1,120 @@
+//! The claims of a source: notices a deleted claim, lets its deletion end, and never makes it again unasked.
+
+use std::collections::BTreeMap;
+
+use hanse_core::{
+    cause::{Cause, Wait},
+    data::{Role, TEMPLATE_CLAIM_ANNOTATION, is_mover},
+    id::WorkloadKey,
+    source::{KnownClaims, LiveClaim},
+};
+use hanse_operator_member::cluster::CallError;
+use serde_json::json;
+
+use super::{Pending, Sources};
+use crate::realize::{
+    build::Built,
+    objects::{claims, inventory::Observed},
+};
+
+/// The claims of a namespace, by name.
+pub(super) type Claims = BTreeMap<String, LiveClaim>;
+
+/// The record of the source's claims after this look.
+pub(super) fn compare(built: &Built<'_>, known: Option<&Observed>, live: &Claims) -> KnownClaims {
+    let placement = built.verified.placement();
+    let before = known.map(|known| known.claims.clone()).unwrap_or_default();
+    let copied = built.verified.spec().copied_claims();
+    before.after(&copied, live, !placement.prepared, placement.orders.adopt)
+}
+
+/// In a source that runs, each `StatefulSet` makes its own claims. A held source makes only the claims that it has never had.
+pub(super) fn make_no_deleted_claim(built: &mut Built<'_>, observed: &Observed, live: &Claims) {
+    let unwanted = built.objects.extract_if(.., |claim| {
+        let name = &claim.id.name;
+        claim.object["metadata"]["annotations"][TEMPLATE_CLAIM_ANNOTATION].is_string()
+            && live.get(name).is_none_or(|claim| claim.is_deleted)
+            && (observed.runs || !observed.claims.may_make(name))
+    });
+    built.done.extend(unwanted.map(|claim| claim.id));
+}
+
+/// The wait of a source that has lost a claim.
+pub(super) fn loss(key: &WorkloadKey, observed: &Observed, live: &Claims) -> Option<Wait> {
+    let is_awaited = |name: &&String| observed.runs || !observed.claims.may_make(name);
+    let name = observed.claims.lost().iter().find(is_awaited)?;
+    let fate = match live.get(name) {
+        Some(claim) if claim.is_deleted => "is being deleted",
+        Some(_) => "was replaced",
+        None => "was deleted",
+    };
+    let (workload, namespace) = (&key.name, &key.namespace);
+    let message = format!(
+        "the data of claim '{name}', which {fate}: `kubectl hanse federate {workload} -n {namespace} --restore` brings it back from \
+         another member"
+    );
+    let cause = if observed.runs {
+        Cause::LostData
+    } else {
+        Cause::Other
+    };
+    Some(cause.with(message))
+}
+
+impl Sources<'_> {
+    pub(super) async fn live_claims(&self, namespace: &str) -> Result<Claims, CallError> {
+        let mut live = Claims::new();
+        for metadata in claims::list(self.stores.objects, namespace).await? {
+            let mut owners = metadata.owner_references.iter().flatten();
+            let claim = LiveClaim {
+                is_scaled_away: owners.any(|owner| owner.kind == "Pod"),
+                is_deleted: metadata.deletion_timestamp.is_some(),
+                uid: metadata.uid.unwrap_or_default(),
+            };
+            live.insert(metadata.name.unwrap_or_default(), claim);
+        }
+        Ok(live)
+    }
+
+    /// Stops each mover that alone keeps a deleted claim alive, or that follows while the hold is unproven. A deleted claim is still
+    /// copied while the application uses it, and for a handover. Returns the `cause` of the round's wait.
+    pub(super) async fn stop_harmful_movers(
+        &self,
+        built: &mut Built<'_>,
+        observed: &Observed,
+        live: &Claims,
+        cause: Option<String>,
+    ) -> Pending {
+        let role = built.verified.placement().role;
+        let mut deleted: Vec<_> = live.iter().filter(|(_, claim)| claim.is_deleted).collect();
+        if let Some(holder) = self
+            .holder(built.verified.key(), observed)
+            .filter(|_| !deleted.is_empty())
+        {
+            let mut pods = holder.pods().await?;
+            pods.retain(|pod| pod["spec"]["nodeName"].is_string());
+            deleted.retain(|(name, claim)| {
+                let is_handed_over = role == Some(Role::Source) && !claim.is_scaled_away;
+                !is_handed_over && !pods.iter().any(|pod| claims::mounts(pod, name))
+            });
+        }
+        let is_unproven = cause.is_some() && !role.is_some_and(Role::serves);
+        let harmful = built.objects.extract_if(.., |mover| {
+            let pod = &mover.object["spec"]["template"];
+            is_mover(&mover.object)
+                && (is_unproven || deleted.iter().any(|(name, _)| claims::mounts(pod, name)))
+        });
+        for mover in harmful.collect::<Vec<_>>() {
+            let found = self.stores.live.get(&mover.id);
+            if found.is_some_and(|found| found["spec"]["replicas"] != 0) {
+                let stop = json!({"spec": {"replicas": 0}});
+                self.stores
+                    .objects
+                    .merge(&mover.id, &mover.version, &stop)
+                    .await?;
+            }
+            built.done.insert(mover.id);
+        }
+        Ok(cause)
+    }
+}
