@@ -48,6 +48,22 @@ async fn the_shop_keeps_its_writes_through_a_drain_and_a_power_loss() -> Result<
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd and BusyBox: `.ci/run admin` runs it"]
+async fn no_mistake_in_the_source_costs_the_copy() -> Result<()> {
+    let report = Box::pin(data::admin::cases::mistakes()).await?;
+    assert_eq!(report.failures, [""; 0]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and BusyBox: `.ci/run admin` runs it"]
+async fn pods_that_get_no_fence_run_on_in_their_source_alone() -> Result<()> {
+    let report = Box::pin(data::admin::cases::missing_fences()).await?;
+    assert_eq!(report.failures, [""; 0]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and BusyBox: `.ci/run admin` runs it"]
 async fn no_release_breaks_a_rule_under_a_random_administrator() -> Result<()> {
     let plan = data::admin::Plan {
         seed: 1,

@@ -1,9 +1,11 @@
 //! A random administrator works on small Helm releases, makes mistakes, and meets faults. Each release has a plain control that gets the
 //! same commands.
 //!
-//! A round takes one or two [`steps`] on each release, and then judges each release by the [`rules`]. Some rounds end with one of the
-//! [`faults`]. A release that breaks a rule is reported with its commands, and a new release takes its place.
+//! In a round, each release takes a few [`steps`] at its own pace, and is judged by the [`rules`] after one or two of them. Most rounds
+//! end with one of the [`faults`]. A release that breaks a rule is reported with its commands, and a new release takes its place.
+//! [`cases`] has fixed sequences.
 
+pub mod cases;
 mod cluster;
 mod faults;
 mod release;
@@ -23,10 +25,10 @@ use self::{faults::Fault, release::Release, shape::Shape, steps::Step, writers::
 use crate::real::RealFleet;
 
 /// The share of the rounds that end with a fault.
-const FAULTY_ROUNDS: f64 = 0.25;
+const FAULTY_ROUNDS: f64 = 0.6;
 
-/// The share of the steps that a second step follows at once.
-const HASTY_STEPS: f64 = 0.4;
+/// How often a release is judged in a round. A round lasts as long as its slowest release.
+const TURNS: usize = 3;
 
 /// The inputs of a run.
 #[derive(Clone, Copy, Debug)]
@@ -54,66 +56,63 @@ pub struct Report {
 struct Administrator {
     fleet: RealFleet,
     writers: Writers,
-    random: StdRng,
     releases: Vec<Release>,
-    /// The number of releases that were drawn so far.
-    drawn: usize,
     report: Report,
 }
 
 /// Runs a plan. The logs stay after a failure.
 pub async fn run(plan: Plan<'_>) -> Result<Report> {
-    let fleet = Box::pin(cluster::start(plan.commit)).await?;
+    let mut admin = Box::pin(Administrator::start(plan.commit)).await?;
     let mut random = StdRng::seed_from_u64(plan.seed);
-    let at_once = random.random_range(4..=6);
-    let mut admin = Administrator {
-        writers: Writers::watch(&fleet),
-        fleet,
-        random,
-        releases: Vec::new(),
-        drawn: 0,
-        report: Report::default(),
-    };
+    let (at_once, mut drawn) = (random.random_range(4..=6), 0);
     while admin.report.steps < plan.steps {
-        admin.draw_releases(at_once);
-        Box::pin(admin.work()).await?;
-        if admin.random.random_bool(FAULTY_ROUNDS) {
-            let fault = Fault::draw(&mut admin.random);
-            Box::pin(admin.endure(fault)).await?;
-            admin.report.faults += 1;
+        while admin.releases.len() < at_once {
+            drawn += 1;
+            let (shape, seed) = (Shape::draw(&mut random), random.random());
+            admin
+                .releases
+                .push(Release::new(format!("r{drawn}"), shape, seed));
+        }
+        let round = admin.work(async |release, fleet| {
+            for _ in 0..TURNS {
+                let steps = Step::draw_turn(release);
+                release.take_turn(fleet, &steps).await?;
+            }
+            Ok(())
+        });
+        Box::pin(round).await?;
+        if random.random_bool(FAULTY_ROUNDS) {
+            Box::pin(admin.endure(Fault::draw(&mut random))).await?;
         }
     }
-    if admin.report.failures.is_empty() {
-        admin.fleet.end().await?;
-    }
-    Ok(admin.report)
+    admin.end().await
 }
 
 impl Administrator {
-    fn draw_releases(&mut self, at_once: usize) {
-        while self.releases.len() < at_once {
-            self.drawn += 1;
-            let shape = Shape::draw(&mut self.random);
-            self.releases.push(Release::new(self.drawn, shape));
+    async fn start(commit: Option<&str>) -> Result<Self> {
+        let fleet = Box::pin(cluster::start(commit)).await?;
+        Ok(Self {
+            writers: Writers::watch(&fleet),
+            fleet,
+            releases: Vec::new(),
+            report: Report::default(),
+        })
+    }
+
+    async fn end(self) -> Result<Report> {
+        if self.report.failures.is_empty() {
+            self.fleet.end().await?;
         }
+        Ok(self.report)
     }
 
     /// One round of ordinary work.
-    async fn work(&mut self) -> Result<()> {
+    async fn work(
+        &mut self,
+        turns: impl AsyncFn(&mut Release, &RealFleet) -> Result<()>,
+    ) -> Result<()> {
         cluster::provide_volumes(&self.fleet).await?;
-        for release in &mut self.releases {
-            release.next = vec![Step::draw(&mut self.random, release)];
-            if release.next[0].is_quick() && self.random.random_bool(HASTY_STEPS) {
-                let second = Step::draw_hasty(&mut self.random, release);
-                release.next.push(second);
-            }
-            self.report.steps += release.next.len();
-        }
-        self.on_each(async |release, fleet| {
-            release.take_steps(fleet).await?;
-            release.judge(fleet).await
-        })
-        .await
+        self.on_each(turns).await
     }
 
     /// Works on all releases at once, and then retires each release that has broken a rule.
@@ -129,7 +128,8 @@ impl Administrator {
             results = all => results,
             never = cluster::make_secrets(fleet), if has_controller => match never {},
         };
-        for (release, result) in std::mem::take(&mut self.releases).into_iter().zip(results) {
+        for (mut release, result) in std::mem::take(&mut self.releases).into_iter().zip(results) {
+            self.report.steps += std::mem::take(&mut release.steps);
             let overlap = self.writers.take_overlap(&release);
             match overlap.and(result) {
                 Ok(()) => self.releases.push(release),

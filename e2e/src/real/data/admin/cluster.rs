@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{MissedTickBehavior, interval};
 
 use crate::{
     real::{
@@ -32,8 +32,8 @@ const OWNERS: [&str; 3] = ["amber", "amber", "daugava"];
 const VALUES: &str = r#"--set rbac.sources=true,gateway.enabled=true,gateway.replicas=1 \
     --set-json 'rbac.extraKinds=[{"apiGroups": ["secrets.example.com"], "resources": ["encryptedsecrets"]}]'"#;
 
-/// More volumes than one round uses in a cluster: six releases with three claims, their stores and their controls.
-const SPARE_VOLUMES: usize = 60;
+/// More volumes than one round uses in a cluster: six releases that each get three claims twice, with stores and controls.
+const SPARE_VOLUMES: usize = 110;
 
 const ENCRYPTED_SECRETS: &str = "/apis/secrets.example.com/v1/encryptedsecrets";
 
@@ -106,7 +106,7 @@ pub(super) async fn provide_volumes(fleet: &RealFleet) -> Result<()> {
         let volumes = list(machine, "/api/v1/persistentvolumes").await?;
         let is_free = |volume: &&Value| volume["status"]["phase"] == "Available";
         let missing = SPARE_VOLUMES.saturating_sub(volumes.iter().filter(is_free).count());
-        if missing > SPARE_VOLUMES / 4 {
+        if missing > 0 {
             let prefix = format!("batch-{}", BATCHES.fetch_add(1, Ordering::Relaxed));
             machine.add_named_volumes(&prefix, missing).await?;
         }
@@ -116,14 +116,16 @@ pub(super) async fn provide_volumes(fleet: &RealFleet) -> Result<()> {
 
 /// Makes a Secret for each `EncryptedSecret` in each cluster that has power. Runs until it is dropped.
 pub(super) async fn make_secrets(fleet: &RealFleet) -> Infallible {
+    let mut passes = interval(RECONCILE_EVERY);
+    passes.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
+        passes.tick().await;
         for machine in &fleet.machines {
             for encrypted in list(machine, ENCRYPTED_SECRETS).await.unwrap_or_default() {
                 // Like any controller, it tries again in its next pass.
                 _ = make_secret(machine, &encrypted).await;
             }
         }
-        sleep(RECONCILE_EVERY).await;
     }
 }
 

@@ -29,6 +29,8 @@ const OPERATORS: &str = "kubectl -n hanse-system scale statefulset/hanse deploym
 pub(super) enum Fault {
     PowerLoss(&'static str),
     AbsentOperators,
+    /// The first cluster loses power. Before it returns, the owner's other cluster takes over the releases that it runs, and upgrades them.
+    LongOutage,
     /// The first cluster loses power after an upgrade of each release, and returns with its etcd from before the upgrades.
     RestoredSource,
 }
@@ -36,7 +38,8 @@ pub(super) enum Fault {
 impl Fault {
     pub(super) fn draw(random: &mut StdRng) -> Self {
         match random.random_range(0..6) {
-            0 | 1 => Self::PowerLoss(HOME),
+            0 => Self::PowerLoss(HOME),
+            1 => Self::LongOutage,
             2 => Self::PowerLoss(MEMBERS[random.random_range(1..MEMBERS.len())]),
             3 => Self::AbsentOperators,
             _ => Self::RestoredSource,
@@ -46,7 +49,9 @@ impl Fault {
 
 impl Administrator {
     pub(super) async fn endure(&mut self, fault: Fault) -> Result<()> {
+        self.report.faults += 1;
         match fault {
+            Fault::LongOutage => self.work_in_survivor().await?,
             Fault::PowerLoss(member) => {
                 self.lose_power(member).await?;
                 self.return_power(member).await?;
@@ -95,6 +100,21 @@ impl Administrator {
         self.announce(&format!("{member} returns"));
         self.fleet.power_on(member).await?;
         self.await_check(member).await
+    }
+
+    async fn work_in_survivor(&mut self) -> Result<()> {
+        self.lose_power(HOME).await?;
+        self.on_each(async |release, fleet| {
+            if release.source == HOME && !release.shape.is_guest && !release.is_pinned {
+                release.take_over(fleet).await?;
+                release.upgrade_in_survivor(fleet).await?;
+            }
+            Ok(())
+        })
+        .await?;
+        self.return_power(HOME).await?;
+        self.on_each(async |release, fleet| release.repair_control(fleet).await)
+            .await
     }
 
     async fn await_check(&self, member: &str) -> Result<()> {

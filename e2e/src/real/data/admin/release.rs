@@ -8,12 +8,12 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use k8s_openapi::jiff::Timestamp;
+use rand::{SeedableRng as _, rngs::StdRng};
 use serde_json::Value;
 
 use super::{
     cluster::{self, GUEST_FOLLOWER, OWN_FOLLOWER},
     shape::{Shape, Values},
-    steps::Step,
 };
 use crate::real::{
     RealFleet,
@@ -39,8 +39,10 @@ pub(super) struct Release {
     pub(super) rescued: Notes,
     /// Whether pods without fences may run twice, as they do after a cold start of their cluster.
     pub(super) may_overlap: bool,
-    /// The steps of the present round.
-    pub(super) next: Vec<Step>,
+    /// Draws its steps, so that they do not depend on the pace of the other releases.
+    pub(super) random: StdRng,
+    /// The number of its steps in the present round.
+    pub(super) steps: usize,
     script: Vec<String>,
 }
 
@@ -68,9 +70,9 @@ fn parse_notes<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeSet<u64> {
 }
 
 impl Release {
-    pub(super) fn new(number: usize, shape: Shape) -> Self {
+    pub(super) fn new(name: String, shape: Shape, seed: u64) -> Self {
         Self {
-            name: format!("r{number}"),
+            name,
             shape,
             revisions: Vec::new(),
             source: HOME,
@@ -79,7 +81,8 @@ impl Release {
             written: Notes::new(),
             rescued: Notes::new(),
             may_overlap: false,
-            next: Vec::new(),
+            random: StdRng::seed_from_u64(seed),
+            steps: 0,
             script: Vec::new(),
         }
     }

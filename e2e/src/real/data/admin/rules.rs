@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -28,8 +29,8 @@ pub(super) const FAILOVER_WITHIN: Duration = Duration::from_secs(150);
 /// Two periods of the capture, with a margin for a busy machine.
 pub(super) const NOTICED_WITHIN: Duration = Duration::from_mins(1);
 
-/// A restore, a failover and a new first copy may follow one another.
-const PROTECTED_WITHIN: Duration = Duration::from_mins(5);
+/// A move, a restart of the pods and a new first copy may follow one another.
+const PROTECTED_WITHIN: Duration = Duration::from_mins(3);
 
 const DELETED_WITHIN: Duration = Duration::from_mins(2);
 
@@ -57,7 +58,7 @@ fn remedy_in(message: &str) -> Option<String> {
     let command = commands
         .iter()
         .find(gives_up_the_other)
-        .or(commands.first())?;
+        .or_else(|| commands.first())?;
     let asks = CONFIRMED.iter().any(|verb| command.contains(verb));
     Some(format!("{command}{}", if asks { " --yes" } else { "" }))
 }
@@ -108,12 +109,42 @@ impl Release {
         })
         .await
         .context("Service")?;
+        await_condition("no other version runs", FAILOVER_WITHIN, async || {
+            self.check_leftovers(fleet).await
+        })
+        .await
+        .context("Service")?;
         let mut required = self.rescued.clone();
         for server in plain {
             let notes = required.entry(self.shape.claim_of(&server.pod));
             notes.or_default().extend(server.notes);
         }
         self.check_data(&running, &required).context("Data")
+    }
+
+    /// The member that does not run the application has no pod of another version, and the source's controller has its Secret.
+    async fn check_leftovers(&self, fleet: &RealFleet) -> Result<()> {
+        let (idle, version) = (
+            self.other_than(self.primary(fleet).await?),
+            self.values().version,
+        );
+        for server in servers(fleet, idle, &self.namespace_in(idle)).await? {
+            ensure!(
+                server.version == version.to_string(),
+                "{idle} runs {server:?}"
+            );
+        }
+        if self.shape.has_made_secret {
+            let secrets = self.objects(fleet, self.source, "secrets").await?;
+            let token = secrets.iter().find(|secret| name_of(secret) == "token");
+            let value = token.and_then(|token| token["data"]["value"].as_str());
+            let wanted = STANDARD.encode(format!("token-{version}"));
+            ensure!(
+                value == Some(&wanted),
+                "the source's controller has not renewed its Secret"
+            );
+        }
+        Ok(())
     }
 
     /// The pods in a namespace, if they are as many as the values say, and all of the present version.
@@ -183,9 +214,11 @@ impl Release {
     pub(super) async fn await_warning(&self, fleet: &RealFleet) -> Result<()> {
         let warned = await_condition("`Protected` is false", NOTICED_WITHIN, async || {
             let workload = self.workload(fleet).await?;
-            let found = false_condition(&workload, "Protected");
+            let mut found = ["Protected", "Ready"]
+                .into_iter()
+                .filter_map(|kind| false_condition(&workload, kind));
             ensure!(
-                found.is_some_and(|it| remedy_in(message_of(it)).is_some()),
+                found.any(|it| remedy_in(message_of(it)).is_some()),
                 "no command in {}",
                 workload["status"]["conditions"]
             );
@@ -213,7 +246,7 @@ impl Release {
         let (spec, values) = (&app.context("it has no manifests")?["spec"], self.values());
         let variable = &spec["template"]["spec"]["containers"][0]["env"][0]["value"];
         let status = &workload["status"];
-        let is_current = *variable == values.version.to_string()
+        let is_current = variable.as_str() == Some(&values.version.to_string())
             && spec["replicas"] == values.replicas
             && status["observedGeneration"] == workload["metadata"]["generation"]
             && status["standbys"]

@@ -22,9 +22,11 @@ pub(super) enum Storage {
 #[expect(clippy::struct_excessive_bools, reason = "independent draws")]
 pub(super) struct Shape {
     pub(super) storage: Storage,
-    has_cron_job: bool,
-    has_hook: bool,
-    has_budget: bool,
+    pub(super) has_cron_job: bool,
+    pub(super) has_hook: bool,
+    pub(super) has_budget: bool,
+    /// Whether its pods use the node's resolver, which does not know the cluster's Services.
+    pub(super) lacks_cluster_dns: bool,
     pub(super) has_made_secret: bool,
     /// Whether it is federated with `--restart`.
     pub(super) is_fenced: bool,
@@ -55,6 +57,7 @@ impl Shape {
             has_cron_job: random.random_bool(0.2),
             has_hook: random.random_bool(0.25),
             has_budget: random.random_bool(0.25),
+            lacks_cluster_dns: random.random_bool(0.1),
             has_made_secret: random.random_bool(0.2),
             is_fenced: random.random_bool(0.7) && storage != Storage::None,
             is_guest: random.random_bool(0.5),
@@ -96,6 +99,7 @@ impl Shape {
             ("cronJob", self.has_cron_job),
             ("hook", self.has_hook),
             ("budget", self.has_budget),
+            ("nodeResolver", self.lacks_cluster_dns),
             ("madeSecret", self.has_made_secret),
         ];
         for (name, _) in switches.iter().filter(|(_, is_on)| *is_on) {

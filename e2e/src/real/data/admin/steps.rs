@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::jiff::Timestamp;
-use rand::{RngExt as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use serde_json::json;
 
 use super::{
@@ -18,6 +18,9 @@ use crate::{
 
 /// The most replicas. Each replica with a claim has a mover in two clusters.
 const MAX_REPLICAS: u32 = 3;
+
+/// The share of the quick steps that a second step follows at once.
+const HASTY_STEPS: f64 = 0.4;
 
 const GROWTH_MIB: u32 = 10;
 
@@ -57,8 +60,18 @@ pub(super) enum Sequel {
 }
 
 impl Step {
+    /// One step, or two steps of which the second does not wait for the first.
+    pub(super) fn draw_turn(release: &mut Release) -> Vec<Self> {
+        let mut random = StdRng::seed_from_u64(release.random.random());
+        let mut steps = vec![Self::draw(&mut random, release)];
+        if steps[0].is_quick() && random.random_bool(HASTY_STEPS) {
+            steps.push(Self::draw_hasty(&mut random, release));
+        }
+        steps
+    }
+
     /// A step for a release at rest.
-    pub(super) fn draw(random: &mut StdRng, release: &Release) -> Self {
+    fn draw(random: &mut StdRng, release: &Release) -> Self {
         if release.revisions.is_empty() {
             return Self::Install;
         }
@@ -90,7 +103,7 @@ impl Step {
     }
 
     /// A step that does not wait for the step before it.
-    pub(super) fn draw_hasty(random: &mut StdRng, release: &Release) -> Self {
+    fn draw_hasty(random: &mut StdRng, release: &Release) -> Self {
         let steps = [
             Self::Upgrade,
             Self::Scale(random.random_range(0..=MAX_REPLICAS)),
@@ -128,7 +141,7 @@ impl Step {
     }
 
     /// Whether its commands return before Hanse has followed them, and leave the application in place.
-    pub(super) fn is_quick(self) -> bool {
+    fn is_quick(self) -> bool {
         matches!(
             self,
             Self::Install
@@ -144,25 +157,25 @@ impl Step {
 }
 
 impl Release {
-    /// Takes the steps of this round. The first step follows a write at once.
-    pub(super) async fn take_steps(&mut self, fleet: &RealFleet) -> Result<()> {
+    /// Writes a note, takes the steps at once, and judges the release.
+    pub(super) async fn take_turn(&mut self, fleet: &RealFleet, steps: &[Step]) -> Result<()> {
         if !self.revisions.is_empty() {
             self.write(fleet).await?;
         }
-        for step in std::mem::take(&mut self.next) {
-            let taken = Box::pin(self.take(fleet, step)).await;
+        for step in steps {
+            self.steps += 1;
+            let taken = Box::pin(self.take(fleet, *step)).await;
             taken.with_context(|| format!("{step:?}"))?;
         }
-        Ok(())
+        self.judge(fleet).await
     }
 
     async fn take(&mut self, fleet: &RealFleet, step: Step) -> Result<()> {
-        let values = self.values();
         match step {
             Step::Install => self.install(fleet).await,
             Step::Upgrade => self.upgrade(fleet).await,
             Step::Rollback => self.roll_back(fleet).await,
-            Step::Scale(replicas) => self.deploy(fleet, Values { replicas, ..values }).await,
+            Step::Scale(replicas) => self.scale(fleet, replicas).await,
             Step::Enlarge => self.enlarge(fleet).await,
             Step::DeletePod => self.delete_pod(fleet).await,
             Step::DeleteSetting(object) => self.delete_setting(fleet, object).await,
@@ -194,7 +207,9 @@ impl Release {
 
     fn helm_upgrade(&self, values: Values) -> String {
         let (name, settings) = (&self.name, self.shape.settings(values));
-        format!("helm upgrade --install {name} ./notes -n NS --create-namespace --set {settings}")
+        format!(
+            "helm upgrade --install {name} ./notes -n NS --create-namespace --force-conflicts --set {settings}"
+        )
     }
 
     /// Gives the control the objects of the present values again. Hanse has other ways for the application.
@@ -204,7 +219,7 @@ impl Release {
         self.run_on_control(fleet, &upgrade).await
     }
 
-    async fn install(&mut self, fleet: &RealFleet) -> Result<()> {
+    pub(super) async fn install(&mut self, fleet: &RealFleet) -> Result<()> {
         let values = self.shape.first_values();
         self.run_on_both(fleet, &self.helm_upgrade(values)).await?;
         self.revisions = vec![values];
@@ -268,6 +283,27 @@ impl Release {
         Ok(())
     }
 
+    /// A held source denies Helm, and takes any number of replicas but 0 from kubectl.
+    async fn scale(&mut self, fleet: &RealFleet, replicas: u32) -> Result<()> {
+        let values = Values {
+            replicas,
+            ..self.values()
+        };
+        self.deploy(fleet, values).await?;
+        if self.values() != values && replicas > 0 {
+            let kind = if self.shape.is_stateful_set() {
+                "statefulset"
+            } else {
+                "deployment"
+            };
+            let scale = format!("kubectl -n NS scale {kind} app --replicas={replicas}");
+            self.run_on_both(fleet, &scale).await?;
+            self.revisions.clear();
+            self.note_revision(values);
+        }
+        Ok(())
+    }
+
     fn note_revision(&mut self, values: Values) {
         self.revisions.push(values);
         if let Storage::Templates {
@@ -283,7 +319,7 @@ impl Release {
 
     async fn roll_back(&mut self, fleet: &RealFleet) -> Result<()> {
         let earlier = self.revisions[self.revisions.len() - 2];
-        let rollback = format!("helm rollback {} -n NS", self.name);
+        let rollback = format!("helm rollback {} -n NS --force-conflicts", self.name);
         if self.helm(fleet, &rollback).await? {
             self.note_revision(earlier);
         }
@@ -517,7 +553,7 @@ impl Release {
         rewound.map(drop).context("Service")
     }
 
-    async fn take_over(&mut self, fleet: &RealFleet) -> Result<()> {
+    pub(super) async fn take_over(&mut self, fleet: &RealFleet) -> Result<()> {
         let (name, member) = (self.name.clone(), self.follower());
         let label = format!("kubectl label namespace {name} hanse.dev/source=allowed");
         self.run(fleet, member, &label).await?;
@@ -547,6 +583,18 @@ impl Release {
         }
         self.check_departure(fleet).await?;
         self.federate(fleet).await
+    }
+
+    /// Upgrades the application alone, while its control has no power.
+    pub(super) async fn upgrade_in_survivor(&mut self, fleet: &RealFleet) -> Result<()> {
+        let mut values = self.values();
+        values.version += 1;
+        let upgrade = self.helm_upgrade(values).replace("NS", &self.name);
+        self.run(fleet, self.source, &upgrade)
+            .await
+            .context("Service")?;
+        self.revisions = vec![values];
+        Ok(())
     }
 
     /// Whether the status says that the source has gone back in time.

@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Result, bail};
-use tokio::time::sleep;
+use tokio::time::interval;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::release::Release;
@@ -41,12 +41,13 @@ impl Writers {
         let lives = Arc::<Mutex<Lives>>::default();
         let shared = lives.clone();
         let task = tokio::spawn(async move {
+            let mut looks = interval(LOOK_EVERY);
             loop {
+                looks.tick().await;
                 for (member, directory) in &logs {
                     let mut lives = shared.lock().unwrap_or_else(PoisonError::into_inner);
                     look(&mut lives, member, directory);
                 }
-                sleep(LOOK_EVERY).await;
             }
         });
         Self {

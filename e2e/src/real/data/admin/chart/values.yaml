@@ -12,3 +12,5 @@ hook: false
 budget: false
 # A controller makes the Secret `token` from an EncryptedSecret.
 madeSecret: false
+# The pods cannot resolve the cluster's Services.
+nodeResolver: false

@@ -39,6 +39,9 @@ spec:
     metadata: {labels: {app: notes}}
     spec:
       {{- include "pod" . | nindent 6 }}
+      {{- if .Values.nodeResolver }}
+      dnsPolicy: Default
+      {{- end }}
       containers:
         - name: app
           {{- include "container" . | nindent 10 }}

@@ -1,0 +1,218 @@
+//! Fixed sequences, each of which has cost a copy, a write or the service.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+
+use super::{
+    Administrator, Report,
+    faults::Fault,
+    release::{Release, false_condition, ready_pods},
+    rules::FAILOVER_WITHIN,
+    shape::{Shape, Storage},
+    steps::{Sequel, Step},
+};
+use crate::{
+    condition::{await_condition, hold_condition},
+    real::{RealFleet, data::HOME},
+};
+
+/// A fenced Deployment with a claim, whose follower belongs to another owner.
+const GUEST: Shape = Shape {
+    storage: Storage::Claim,
+    has_cron_job: false,
+    has_hook: false,
+    has_budget: false,
+    lacks_cluster_dns: false,
+    has_made_secret: false,
+    is_fenced: true,
+    is_guest: true,
+};
+
+const OWN: Shape = Shape {
+    is_guest: false,
+    ..GUEST
+};
+
+const fn stateful_set(deletes: bool) -> Storage {
+    Storage::Templates {
+        deletes_when_scaled: deletes,
+        deletes_when_deleted: deletes,
+    }
+}
+
+/// The name and the shape of each release, and its steps.
+const CASES: [(&str, Shape, &[Step]); 6] = [
+    (
+        "gone",
+        GUEST,
+        &[
+            Step::DeleteNamespace(Sequel::Restore),
+            Step::Uninstall(Sequel::InstallAnew),
+        ],
+    ),
+    (
+        "slips",
+        Shape {
+            lacks_cluster_dns: true,
+            ..GUEST
+        },
+        &[
+            Step::DeleteSetting("secret/login"),
+            Step::DeleteLabel,
+            Step::Enlarge,
+            Step::DeleteClaim,
+            Step::Leave { orphans: false },
+        ],
+    ),
+    (
+        "shrink",
+        Shape {
+            storage: stateful_set(false),
+            ..GUEST
+        },
+        &[
+            Step::Scale(1),
+            Step::Promote,
+            Step::Scale(2),
+            Step::Rewind,
+            Step::Scale(3),
+        ],
+    ),
+    (
+        "store",
+        Shape {
+            storage: stateful_set(true),
+            ..OWN
+        },
+        &[
+            Step::Promote,
+            Step::Promote,
+            Step::Leave { orphans: false },
+            Step::Scale(1),
+            Step::Scale(2),
+        ],
+    ),
+    (
+        "made",
+        Shape {
+            has_made_secret: true,
+            ..OWN
+        },
+        &[
+            Step::Promote,
+            Step::DeleteNamespace(Sequel::Restore),
+            Step::TogglePin,
+            Step::Promote,
+        ],
+    ),
+    (
+        "plain",
+        Shape {
+            storage: Storage::None,
+            is_fenced: false,
+            ..OWN
+        },
+        &[Step::DeleteNamespace(Sequel::Restore)],
+    ),
+];
+
+/// Plays the mistakes, and then lets the source return from a backup and stay away for long.
+pub async fn mistakes() -> Result<Report> {
+    let mut admin = Box::pin(Administrator::start(None)).await?;
+    for (name, shape, _) in CASES {
+        admin.releases.push(Release::new(name.to_owned(), shape, 0));
+    }
+    let round = admin.work(async |release, fleet| {
+        let steps = CASES
+            .iter()
+            .filter(|(name, ..)| *name == release.name)
+            .flat_map(|(.., steps)| *steps);
+        for step in [&Step::Install].into_iter().chain(steps) {
+            release.take_turn(fleet, &[*step]).await?;
+        }
+        Ok(())
+    });
+    Box::pin(round).await?;
+    Box::pin(admin.endure(Fault::RestoredSource)).await?;
+    Box::pin(admin.endure(Fault::LongOutage)).await?;
+    admin.end().await
+}
+
+/// Two releases get no fences: a disruption budget forbids one restart, and the other pods reach no operator. Both run on in their
+/// source alone, also without operators, and can leave.
+pub async fn missing_fences() -> Result<Report> {
+    const REFUSE: &str = "PREROUTING -t raw -p tcp --dport 7444 -s 10.244.0.0/16 -j DROP";
+    let mut admin = Box::pin(Administrator::start(None)).await?;
+    admin.releases.push(Release::new(
+        "budget".to_owned(),
+        Shape {
+            has_budget: true,
+            ..GUEST
+        },
+        0,
+    ));
+    let install = admin.work(async |release, fleet| {
+        release
+            .install_without_fences(fleet, "PodDisruptionBudget")
+            .await
+    });
+    Box::pin(install).await?;
+
+    admin
+        .releases
+        .push(Release::new("denied".to_owned(), GUEST, 0));
+    admin
+        .fleet
+        .machine(HOME)?
+        .shell(&format!("iptables -I {REFUSE}"))
+        .await?;
+    let install = admin.work(async |release, fleet| match release.name.as_str() {
+        "denied" => release.install_without_fences(fleet, "port 7444").await,
+        _ => Ok(()),
+    });
+    Box::pin(install).await?;
+    admin
+        .fleet
+        .machine(HOME)?
+        .shell(&format!("iptables -D {REFUSE}"))
+        .await?;
+
+    Box::pin(admin.endure(Fault::AbsentOperators)).await?;
+    let leave = admin.work(async |release, fleet| {
+        release
+            .take_turn(fleet, &[Step::Leave { orphans: false }])
+            .await
+    });
+    Box::pin(leave).await?;
+    admin.end().await
+}
+
+impl Release {
+    /// Federates the release, and waits until its copy is current and `Protected` names the `obstacle`. Its pod has to stay meanwhile.
+    async fn install_without_fences(&mut self, fleet: &RealFleet, obstacle: &str) -> Result<()> {
+        self.install(fleet).await?;
+        let before = ready_pods(fleet, HOME, &self.name).await?;
+        await_condition(
+            "the status names the obstacle",
+            FAILOVER_WITHIN,
+            async || {
+                let workload = self.workload(fleet).await?;
+                let protected =
+                    false_condition(&workload, "Protected").context("it is protected")?;
+                ensure!(
+                    protected["reason"] == "Unprepared" && protected.to_string().contains(obstacle),
+                    "{protected}"
+                );
+                Ok(())
+            },
+        )
+        .await?;
+        hold_condition("the pod stays", Duration::from_secs(3), async || {
+            let now = ready_pods(fleet, HOME, &self.name).await?;
+            ensure!(now == before, "{before:?} became {now:?}");
+            Ok(())
+        })
+        .await
+    }
+}
