@@ -65,9 +65,13 @@ pub(super) const FIRST_COPY: &str = "hanse-first-copy";
 /// equal in a new connection that has had no message yet. The time of a commit is by the primary's clock, so it counts only up to the receipt
 /// of the last message, and up to the last write to the local log. The messages of another instance of the same `Cluster` prove nothing.
 /// A follower has a received position only once it has replayed its own log, so `sealed` never names too low a position.
+///
+/// The source is the only sender whose name ends as [`primary_service`] does: the instances of one `Cluster` dial `NAME-rw`. The column
+/// `conninfo` is no evidence, because its quoting changes with a switch of the timeline. No column has the epoch of a set or of a seal, so
+/// each epoch is a word of Hanse's own in the setting that it proves, and no quoting changes that word.
 const QUERIES: &str = "hanse:
   query: |
-    WITH receiver AS (SELECT * FROM pg_stat_wal_receiver WHERE status = 'streaming' AND conninfo ~ '(^| )user=hanse_replica( |$)')
+    WITH receiver AS (SELECT * FROM pg_stat_wal_receiver WHERE status = 'streaming' AND right(sender_host, 8) = '-primary')
     SELECT (NOT pg_is_in_recovery())::int AS writable,
       COALESCE(current_setting('hanse.closed', true) = 'on', false)::int AS closed,
       COALESCE(GREATEST(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0', 0)::float8 AS position,
