@@ -103,6 +103,10 @@ fn copy(
             remedies::for_divergence(key, owned, name),
             waits.map(|cause| format!("; {cause}")).unwrap_or_default()
         )
+    } else if state == CopyState::Behind && report.problem.is_none() {
+        let has_log = owned.spec.database().is_some();
+        let primary = owned.source_copy().filter(|_| has_log);
+        why_behind(&report, primary, owned.spec.copies_volumes()).to_owned()
     } else {
         report.problem.clone().unwrap_or_default()
     };
@@ -116,6 +120,23 @@ fn copy(
         busy: report.is_busy && !is_diverged,
         message,
         older: older_copies(&report),
+    }
+}
+
+/// The cause of a lag beyond `maxLoss`, with its remedy, for a follower that reports no error. `database` is the report of a primary with a log.
+fn why_behind(copy: &CopyReport, database: Option<&CopyReport>, has_movers: bool) -> &'static str {
+    if database.is_some_and(|primary| (1..primary.log_start).contains(&copy.position)) {
+        "the primary has removed the log that this database needs: run `kubectl hanse resync`"
+    } else if database.is_some_and(|primary| (1..primary.timeline).contains(&copy.timeline)) {
+        "its database has not followed the primary's last promotion: check the gateways and the database's log"
+    } else if !has_movers {
+        "its database does not stream from the primary, or streams too slowly: check the gateways and the database's log"
+    } else if !copy.reaches_primary {
+        "its mover gets no answer from the primary's mover: check the gateways and the movers' pods"
+    } else if database.is_some() {
+        "its database does not stream, or a copy of its volumes takes too long: check the database's log, or raise `data.maxLoss`"
+    } else {
+        "a copy of its volumes takes too long: raise `data.maxLoss`"
     }
 }
 
@@ -305,4 +326,44 @@ fn why_no_follower(key: &WorkloadKey, owned: &OwnedWorkload, excluded: &[Exclusi
     let causes = excluded.iter().take(NAMED_EXCLUSIONS);
     let causes = causes.flat_map(|it| ["; ", &it.member, ": ", &it.message]);
     [needs].into_iter().chain(causes).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_follower_that_is_behind_without_an_error_gets_a_cause() {
+        let primary = CopyReport {
+            log_start: 100,
+            timeline: 2,
+            ..CopyReport::default()
+        };
+        let cause = |position, timeline, database, reaches_primary| {
+            let copy = CopyReport {
+                position,
+                timeline,
+                reaches_primary,
+                ..CopyReport::default()
+            };
+            let message = why_behind(&copy, database, database.is_none());
+            message.split_once(':').unwrap().0
+        };
+        assert_eq!(
+            [
+                cause(99, 2, Some(&primary), false),
+                cause(100, 1, Some(&primary), false),
+                cause(100, 2, Some(&primary), false),
+                cause(0, 0, None, false),
+                cause(0, 0, None, true),
+            ],
+            [
+                "the primary has removed the log that this database needs",
+                "its database has not followed the primary's last promotion",
+                "its database does not stream from the primary, or streams too slowly",
+                "its mover gets no answer from the primary's mover",
+                "a copy of its volumes takes too long",
+            ]
+        );
+    }
 }
