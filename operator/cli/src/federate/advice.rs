@@ -1,6 +1,6 @@
 //! All obstacles to the protection of an application, each with its remedy, and the outage and the loss to expect.
 
-use hanse_core::workload::{Consistency, GroupKind, PodSecurity, SOURCE_LABEL, WorkloadSpec};
+use hanse_core::workload::{Consistency, GroupKind, Mode, PodSecurity, SOURCE_LABEL, WorkloadSpec};
 use hanse_crds::{FederationStatus, Lease, Member};
 use k8s_openapi::api::{
     admissionregistration::v1::ValidatingAdmissionPolicy,
@@ -188,6 +188,7 @@ pub(super) fn text(
             "Obstacles:",
             obstacles(draft, found, setting, own, &partners),
         ),
+        ("Warnings:", warnings(draft, found)),
         ("Each other host needs:", needs(draft, found)),
         (
             "Each other owner needs this grant in the chart's values:",
@@ -280,6 +281,39 @@ fn obstacles(
         lines.push(format!("{budget} allows no eviction now. If that lasts, delete its pods yourself once the status asks for it."));
     }
     lines
+}
+
+fn warnings(draft: &WorkloadSpec, found: &Found) -> Vec<String> {
+    let may_run_twice = draft.placement.mode != Mode::Single;
+    let singletons = found
+        .capture
+        .manifests
+        .iter()
+        .filter(|object| may_run_twice && is_singleton(object));
+    let singletons = singletons.map(|object| {
+        format!(
+            "{} never has two pods here, but may run in two clusters during a move or a partition. If it must not, set \
+             `placement.mode: Single`.",
+            title(object)
+        )
+    });
+    let unrecorded = found.unrecorded_release.iter().map(|release| {
+        clean(&format!(
+            "This namespace has no record of Helm for '{release}', so Hanse cannot wait for the end of an upgrade or copy the release's \
+             history. That is expected if no Helm installs it, as with Argo CD. Otherwise let Helm store its records in Secrets here."
+        ))
+    });
+    singletons.chain(unrecorded).collect()
+}
+
+/// Whether the object has one pod, which Kubernetes ends before it starts the next pod.
+fn is_singleton(object: &Value) -> bool {
+    let (spec, strategy) = (&object["spec"], &object["spec"]["strategy"]);
+    let surge = &strategy["rollingUpdate"]["maxSurge"];
+    let never_overlaps = object["kind"] == "StatefulSet"
+        || object["kind"] == "Deployment"
+            && (strategy["type"] == "Recreate" || *surge == 0 || *surge == "0%");
+    never_overlaps && spec["replicas"].as_u64().unwrap_or(1) == 1
 }
 
 fn has_roles(found: &Found) -> bool {
@@ -425,4 +459,29 @@ fn longest_probe_delay(object: &Value) -> u64 {
         .filter_map(|probe| probe["initialDelaySeconds"].as_u64())
         .max()
         .unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_replica_that_never_overlaps_with_its_successor_is_a_singleton() {
+        let singletons = [
+            ("Deployment", json!({"strategy": {"type": "Recreate"}})),
+            (
+                "Deployment",
+                json!({"replicas": 1, "strategy": {"rollingUpdate": {"maxSurge": 0}}}),
+            ),
+            ("StatefulSet", json!({"replicas": 1})),
+            (
+                "Deployment",
+                json!({"replicas": 2, "strategy": {"type": "Recreate"}}),
+            ),
+            ("Deployment", json!({"replicas": 1})),
+            ("Service", json!({})),
+        ]
+        .map(|(kind, spec)| is_singleton(&json!({"kind": kind, "spec": spec})));
+        assert_eq!(singletons, [true, true, true, false, false, false]);
+    }
 }

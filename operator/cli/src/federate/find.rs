@@ -5,11 +5,14 @@ use std::collections::BTreeSet;
 use hanse_core::{
     data::is_mover,
     rehearsal::Scene,
-    source::{Capture, KINDS, OWNED_KINDS, Selection, is_incidental},
+    source::{
+        Capture, INDIRECT_KINDS, KINDS, OWNED_KINDS, Owners, Selection, helm::OF_HELM,
+        is_incidental,
+    },
     workload::Source,
 };
 use hanse_crds::names::WORKLOAD_NAME_LABEL;
-use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::{apps::v1::Deployment, core::v1::Secret};
 use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject, ListParams},
@@ -33,6 +36,9 @@ const NAME_LABELS: [&str; 5] = [
     "release",
 ];
 
+/// The objects of one page of a list, as in `kubectl`.
+const PAGE_OBJECTS: u32 = 500;
+
 /// An application that runs.
 pub(super) struct Found {
     /// The selection that has found it.
@@ -44,6 +50,8 @@ pub(super) struct Found {
     pub(super) left_behind: Vec<Value>,
     /// The disruption budgets that allow no eviction now.
     pub(super) tight_budgets: Vec<String>,
+    /// The release that was asked for, if the namespace has no record of Helm for it.
+    pub(super) unrecorded_release: Option<String>,
 }
 
 pub(super) fn title(object: &Value) -> String {
@@ -81,10 +89,26 @@ pub(super) async fn application(
                     .is_empty();
         }
         if runs {
-            return select(client, namespace, source, restarts).await.map(Some);
+            let mut found = select(client, namespace, source, restarts).await?;
+            if lacks_record(client, namespace, &asked).await {
+                found.unrecorded_release = asked.helm_release;
+            }
+            return Ok(Some(found));
         }
     }
     Ok(None)
+}
+
+/// Whether the namespace is known to have no record of the release.
+async fn lacks_record(client: &Client, namespace: &str, source: &Source) -> bool {
+    let Some(selector) = source.records(OF_HELM) else {
+        return false;
+    };
+    let api = Api::<Secret>::namespaced(client.clone(), namespace);
+    let which = ListParams::default().labels(&selector);
+    let question = Asked::of("list", "secrets").within(namespace);
+    let records = federation::answer(question, api.list_metadata(&which)).await;
+    records.is_ok_and(|records| records.items.is_empty())
 }
 
 async fn select(
@@ -140,7 +164,7 @@ async fn select(
     if restarts {
         selection.take_database(&[]);
     }
-    let left_behind = selection.leave_owners_behind(&owners(client, namespace).await?);
+    let left_behind = selection.leave_owners_behind(&owners(client, namespace, &discovery).await?);
     let mut asked = BTreeSet::new();
     while let Some(id) = selection
         .missing()
@@ -168,6 +192,7 @@ async fn select(
         kinds,
         left_behind,
         tight_budgets,
+        unrecorded_release: None,
     })
 }
 
@@ -215,25 +240,51 @@ pub(super) async fn shared_claim(
     Ok(None)
 }
 
-/// The UIDs of the objects that have made pods or claims in the namespace.
-async fn owners(client: &Client, namespace: &str) -> Result<BTreeSet<String>, Failure> {
-    let mut owners = BTreeSet::new();
+/// The UIDs of the custom objects that have made pods or claims in the namespace, directly or through other objects. The search ends at a
+/// further kind that the user cannot list.
+async fn owners(
+    client: &Client,
+    namespace: &str,
+    discovery: &Discovery,
+) -> Result<BTreeSet<String>, Failure> {
+    let mut owners = Owners::default();
     for (group, kind) in OWNED_KINDS {
-        let api = Api::<DynamicObject>::namespaced_with(
-            client.clone(),
-            namespace,
-            &built_in(group, kind),
-        );
-        let question = Asked::of("list", "the application's objects").within(namespace);
-        let listed =
-            federation::answer(question, api.list_metadata(&ListParams::default())).await?;
-        let references = listed
-            .into_iter()
-            .filter_map(|object| object.metadata.owner_references)
-            .flatten();
-        owners.extend(references.map(|owner| owner.uid));
+        note_owners(client, namespace, &built_in(group, kind), &mut owners).await?;
     }
-    Ok(owners)
+    for (group, kind) in INDIRECT_KINDS {
+        _ = note_owners(client, namespace, &built_in(group, kind), &mut owners).await;
+    }
+    while let Some(of) = owners.next_kind() {
+        let served = discovery
+            .get(&of.group)
+            .map(ApiGroup::resources_by_stability);
+        let mut served = served.into_iter().flatten();
+        if let Some((resource, _)) = served.find(|(resource, _)| resource.kind == of.kind) {
+            _ = note_owners(client, namespace, &resource, &mut owners).await;
+        }
+    }
+    Ok(owners.into_uids())
+}
+
+async fn note_owners(
+    client: &Client,
+    namespace: &str,
+    resource: &ApiResource,
+    owners: &mut Owners,
+) -> Result<(), Failure> {
+    let api = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, resource);
+    let mut page = ListParams::default().limit(PAGE_OBJECTS);
+    loop {
+        let question = Asked::of("list", "the application's objects").within(namespace);
+        let listed = federation::answer(question, api.list_metadata(&page)).await?;
+        for object in listed.items {
+            owners.note(&json!({"apiVersion": resource.api_version, "kind": resource.kind, "metadata": object.metadata}));
+        }
+        match listed.metadata.continue_.filter(|token| !token.is_empty()) {
+            Some(token) => page = page.continue_token(&token),
+            None => return Ok(()),
+        }
+    }
 }
 
 async fn selected(
