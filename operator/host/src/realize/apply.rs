@@ -38,6 +38,7 @@ pub(super) use self::contest::Contests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_core::{
+    capacity::thousandths,
     cause::Wait,
     data::keep_claim_size,
     health::{self, End, Health},
@@ -346,7 +347,11 @@ impl Round<'_> {
         {
             return Ok(());
         }
+        let live = self.stores.live.get(&built.id);
+        let expands = live.is_some_and(|live| with_present_size(&built.object, &live).is_some());
+        // A refused expansion is tried in each round, because no watch shows that a class or a quota now allows it.
         if let Some(applied) = self.record.objects.get(&built.id)
+            && !expands
             && (self.is_as_applied(&built.id, applied) || self.is_contested(&built.id))
         {
             return Ok(());
@@ -370,7 +375,7 @@ impl Round<'_> {
         self.keep_running_fences(&mut built).await?;
         self.busy = true;
         let BuiltObject { id, version, .. } = &built;
-        let answer = match self.apply_fields(&built, &applying()).await {
+        let answer = match self.apply_or_keep_size(&built).await {
             Err(CallError::Immutable { .. })
                 if self.may_recreate(&built) || self.changes_store(&built) =>
             {
@@ -387,6 +392,33 @@ impl Round<'_> {
         self.stores.live.put(&built.id, self.key(), &stored);
         self.record.objects.insert(built.id, digest);
         Ok(())
+    }
+
+    /// A claim of copied data that cannot grow keeps its size. A refusal would discard a follower's current copy, or keep that follower
+    /// from starting as the primary.
+    async fn apply_or_keep_size(&mut self, built: &BuiltObject) -> Result<Value, CallError> {
+        let refusal = match self.apply_fields(built, &applying()).await {
+            Err(error @ (CallError::Refused { .. } | CallError::Immutable { .. })) => error,
+            answer => return answer,
+        };
+        let live = self
+            .stores
+            .live
+            .get(&built.id)
+            .filter(|_| self.verified.spec().data.is_some());
+        let Some(object) = live.and_then(|live| with_present_size(&built.object, &live)) else {
+            return Err(refusal);
+        };
+        let unexpanded = BuiltObject {
+            object,
+            ..built.clone()
+        };
+        let answer = Box::pin(self.apply_fields(&unexpanded, &applying())).await?;
+        self.findings.lingering.push(format!(
+            "{} keeps its size and may fill up, until its StorageClass and the quota allow the expansion: {refusal}",
+            built.id
+        ));
+        Ok(answer)
     }
 
     /// Whether an object has the fields that were applied.
@@ -490,5 +522,34 @@ impl Round<'_> {
             | Health::Refused { message }
             | Health::Failed { message } => Some(message),
         }
+    }
+}
+
+/// The claim `wanted` with the size of `live`; `None` unless it would expand that claim.
+fn with_present_size(wanted: &Value, live: &Value) -> Option<Value> {
+    const SIZE: &str = "/spec/resources/requests/storage";
+    let amount = |size: &Value| thousandths(size.to_string().trim_matches('"'));
+    let present = live.pointer(SIZE)?;
+    if wanted["kind"] != "PersistentVolumeClaim" || amount(wanted.pointer(SIZE)?) <= amount(present)
+    {
+        return None;
+    }
+    let mut claim = wanted.clone();
+    claim.pointer_mut(SIZE)?.clone_from(present);
+    Some(claim)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_claim_that_would_grow_falls_back_to_its_present_size() {
+        let claim = |size: &str| json!({"kind": "PersistentVolumeClaim", "spec": {"resources": {"requests": {"storage": size}}}});
+        let kept =
+            ["2Gi", "1024Mi", "500Mi"].map(|size| with_present_size(&claim(size), &claim("1Gi")));
+        assert_eq!(kept, [Some(claim("1Gi")), None, None]);
     }
 }
