@@ -4,6 +4,7 @@
 
 use std::{
     net::{SocketAddr, TcpListener, TcpStream},
+    path::Path,
     sync::Arc,
     thread,
     time::{Duration, Instant, SystemTime},
@@ -29,7 +30,7 @@ use crate::{
     remote::{REPLY_PATIENCE, Remote},
     restore::restore,
     state::{self, Received},
-    store,
+    store, volume,
 };
 
 /// A pin lasts this long without a read: new volumes have to be made and attached.
@@ -158,6 +159,7 @@ impl Lender {
 
 /// Restores the copy of `as_of_ms` that the follower at `source` has pinned into the empty volumes.
 pub fn borrow_copy(paths: &Paths, source: &str, as_of_ms: u128) -> Result<()> {
+    ensure_unused(&paths.volumes)?;
     let secret = handshake::read_secret(&paths.secret_file)?;
     let stream = dial_patiently(source)?;
     let session = handshake::as_follower(&stream, &secret)?;
@@ -194,6 +196,18 @@ pub fn borrow_copy(paths: &Paths, source: &str, as_of_ms: u128) -> Result<()> {
     Ok(())
 }
 
+/// A new claim may get a used static volume, or the follower's own directory from a class that derives its path from the claim's name.
+fn ensure_unused(volumes: &Path) -> Result<()> {
+    for volume in volume::list(volumes)? {
+        ensure!(
+            volume.marker.is_none() && volume.is_empty()?,
+            "the new claim '{}' has a used volume, which a rehearsal never overwrites: use a StorageClass that makes an empty volume for each claim",
+            volume.name.display()
+        );
+    }
+    Ok(())
+}
+
 /// An enforcer of `NetworkPolicies` admits a new pod only after a moment.
 fn dial_patiently(source: &str) -> Result<TcpStream> {
     let began = Instant::now();
@@ -206,5 +220,24 @@ fn dial_patiently(source: &str) -> Result<TcpStream> {
                 return dialled.context("cannot reach the follower's mover: let its NetworkPolicies admit the rehearsal's namespace");
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_rehearsal_restores_only_into_volumes_without_files() {
+        let volumes = tempfile::tempdir().unwrap();
+        fs::create_dir_all(volumes.path().join("data/lost+found")).unwrap();
+        let takes_new = ensure_unused(volumes.path()).is_ok();
+        fs::write(volumes.path().join("data/orders"), "1").unwrap();
+        assert_eq!(
+            (takes_new, ensure_unused(volumes.path()).is_ok()),
+            (true, false)
+        );
     }
 }

@@ -3,7 +3,11 @@
 mod cast;
 mod steps;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use hanse_core::{
     id::WorkloadKey,
@@ -19,7 +23,7 @@ use hanse_operator_member::cluster::{
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     Api, ResourceExt as _,
-    api::{DeleteParams, ListParams},
+    api::{DeleteParams, ListParams, Preconditions},
 };
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -38,6 +42,9 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(45);
 /// The wait for the deletion of a namespace.
 const REMOVED_WITHIN: Duration = Duration::from_mins(3);
 
+/// A leftover has production's data and Secrets, so a failed removal is repeated well within [`REMOVED_WITHIN`].
+const SWEEP_EVERY: Duration = Duration::from_secs(30);
+
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 struct Entry {
@@ -53,6 +60,8 @@ pub(super) struct Rehearsals<'a> {
     /// The last rehearsal of each workload.
     entries: Mutex<BTreeMap<WorkloadKey, Entry>>,
     due: Agenda<WorkloadKey>,
+    /// Whether a namespace may have outlived its rehearsal.
+    needs_sweep: AtomicBool,
 }
 
 impl<'a> Rehearsals<'a> {
@@ -62,6 +71,7 @@ impl<'a> Rehearsals<'a> {
             inputs,
             entries: Mutex::default(),
             due: Agenda::new(),
+            needs_sweep: AtomicBool::new(true),
         }
     }
 }
@@ -113,29 +123,61 @@ impl Rehearsals<'_> {
         }
     }
 
-    /// Removes the rehearsals of earlier processes, and runs the new rehearsals until `stop`.
+    /// Runs the new rehearsals until `stop`, and removes the leftovers of earlier rehearsals and processes.
     pub(super) async fn run(&self, stop: &CancellationToken) {
-        let left = bounded(
-            self.namespaces()
-                .list_metadata(&ListParams::default().labels(REHEARSAL_LABEL)),
-        )
-        .await;
-        for namespace in left.into_iter().flatten() {
-            if !Scene::is_namespace(&namespace.name_any(), namespace.labels()) {
-                continue;
-            }
-            _ = optional(
-                self.namespaces()
-                    .delete(&namespace.name_any(), &DeleteParams::default()),
-            )
-            .await;
-        }
         let rehearse = |key: WorkloadKey| async move {
             let verdict = Box::pin(self.rehearse(&key)).await;
             self.note(&key, |progress| progress.verdict = Some(verdict));
             Next::Done
         };
-        self.due.work(AT_ONCE, stop, rehearse).await;
+        let sweep = async {
+            loop {
+                if self.needs_sweep.swap(false, Ordering::Relaxed)
+                    && !self.sweep().await.unwrap_or(false)
+                {
+                    self.needs_sweep.store(true, Ordering::Relaxed);
+                }
+                sleep(SWEEP_EVERY).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.due.work(AT_ONCE, stop, rehearse) => {}
+            () = sweep => {}
+        }
+    }
+
+    /// Deletes the namespace of each rehearsal that does not run. Returns whether all namespaces of rehearsals are being deleted.
+    async fn sweep(&self) -> Result<bool, CallError> {
+        let (api, which) = (
+            self.namespaces(),
+            ListParams::default().labels(REHEARSAL_LABEL),
+        );
+        let mut is_clean = true;
+        for namespace in bounded(api.list_metadata(&which)).await? {
+            let name = namespace.name_any();
+            if !Scene::is_namespace(&name, namespace.labels())
+                || namespace.metadata.deletion_timestamp.is_some()
+            {
+                continue;
+            }
+            // The UID spares the namespace of a rehearsal that begins meanwhile.
+            let listed = Preconditions {
+                uid: namespace.uid(),
+                resource_version: None,
+            };
+            let how = DeleteParams::default().preconditions(listed);
+            is_clean &= !self.runs_in(&name) && optional(api.delete(&name, &how)).await.is_ok();
+        }
+        Ok(is_clean)
+    }
+
+    fn runs_in(&self, namespace: &str) -> bool {
+        let entries = self.entries.lock();
+        let mut running = entries
+            .iter()
+            .filter(|(_, entry)| entry.progress.verdict.is_none());
+        running.any(|(key, _)| Scene::namespace_of(&key.id()) == namespace)
     }
 
     fn namespaces(&self) -> Api<Namespace> {
@@ -179,7 +221,8 @@ impl Rehearsals<'_> {
             progress.step = format!("the removal of namespace {namespace}");
         });
         if let Err(error) = self.remove(&namespace).await {
-            warn!(namespace, %error, "cannot remove a rehearsal; the next rehearsal tries again");
+            warn!(namespace, %error, "cannot remove a rehearsal, retrying");
+            self.needs_sweep.store(true, Ordering::Relaxed);
         }
         verdict
     }

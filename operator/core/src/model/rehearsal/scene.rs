@@ -105,6 +105,13 @@ impl<'a> Scene<'a> {
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace, "labels": labels}})
     }
 
+    /// The copy of a `ResourceQuota` or a `LimitRange` of the namespace `production`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn limit_like(kind: &str, live: &Value) -> Value {
+        json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": live["metadata"]["name"]}, "spec": live["spec"]})
+    }
+
     /// The `NetworkPolicies`. The workload's own policies are left out, because the permissions of all policies add up.
     #[must_use]
     pub fn policies(&self) -> [Value; 2] {
@@ -129,7 +136,8 @@ impl<'a> Scene<'a> {
         json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": self.production}}, "podSelector": {"matchLabels": labels}})
     }
 
-    /// The container that ends once its pod reaches neither the operator nor any of the `other` addresses.
+    /// The container that ends once its pod reaches neither the operator nor any of the `other` addresses. A quota may demand a limit
+    /// for the CPU, and a tenth of a core is enough to dial.
     pub(super) fn probe(&self, other: &[&str]) -> Value {
         let operator = self.operator.ask.split(',').next().unwrap_or_default();
         let arguments = [&["await-isolation", operator], other].concat();
@@ -139,7 +147,7 @@ impl<'a> Scene<'a> {
         });
         json!({
             "name": PROBE_JOB, "image": self.operator.image, "args": arguments,
-            "securityContext": security, "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"memory": "64Mi"}},
+            "securityContext": security, "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "100m", "memory": "64Mi"}},
         })
     }
 

@@ -132,3 +132,16 @@ fn the_label_alone_makes_no_namespace_a_rehearsals() {
         ["hanse-rehearsal-abc", "office"].map(|name| Scene::is_namespace(name, &labels));
     assert_eq!(are_removed, [true, false]);
 }
+
+#[test]
+fn a_rehearsal_gets_the_limits_of_a_quota_without_its_usage_and_its_owners() {
+    let spec = json!({"hard": {"count/jobs.batch": "0"}});
+    let metadata =
+        json!({"name": "team", "namespace": "shop", "uid": "1", "labels": {"tenant": "shop"}});
+    let live =
+        json!({"metadata": metadata, "spec": spec, "status": {"used": {"count/jobs.batch": "0"}}});
+    assert_eq!(
+        Scene::limit_like("ResourceQuota", &live),
+        json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "team"}, "spec": spec})
+    );
+}

@@ -6,14 +6,24 @@ use hanse_core::{
     rehearsal::Scene,
     workload::{FenceImage, Manifest, WorkloadSpec},
 };
-use serde_json::Value;
+use hanse_operator_member::cluster::{CallError, optional};
+use kube::{
+    Api,
+    api::{ApiResource, DynamicObject, ListParams},
+    core::GroupVersionKind,
+};
+use serde_json::{Value, json};
 
 use super::Rehearsals;
-use crate::realize::{build::verify::verify, guests::limits::quota_objects};
+use crate::realize::{
+    build::verify::verify,
+    guests::limits::quota_objects,
+    objects::{Actor, Write, id::ObjectId},
+};
 
 pub(super) struct Cast<'a> {
     pub(super) scene: Scene<'a>,
-    /// The quota of a guest's namespace, and the default resources of its containers.
+    /// The quotas of the follower's namespace, and the default resources of its containers.
     pub(super) limits: Vec<Value>,
     pub(super) objects: Vec<Value>,
     /// The Deployments of the follower's movers.
@@ -65,13 +75,20 @@ impl<'a> Cast<'a> {
             }
             admit_guest(rehearsals, key, spec, check.as_ref())?;
         }
+        let limits = if verified.is_guest() {
+            quota_objects(&verified.consent().limits)
+        } else {
+            admit_check(rehearsals, &scene.production, check.as_ref()).await?;
+            let limits = limits_of(rehearsals, &scene.production).await;
+            limits.map_err(|error| format!("cannot read the limits of its namespace: {error}"))?
+        };
         let added = verified
             .added()
             .iter()
             .map(|manifest| Value::from(manifest.object()));
         let (movers, others): (Vec<_>, Vec<_>) = added.partition(is_mover);
         Ok(Self {
-            limits: quota_objects(&verified.consent().limits),
+            limits,
             objects: scene.objects(spec)?,
             movers,
             database: spec.database().map(|cluster| cluster.name.clone()),
@@ -79,6 +96,53 @@ impl<'a> Cast<'a> {
             check,
             scene,
         })
+    }
+}
+
+/// Copies of the `LimitRanges` and the `ResourceQuotas` of the namespace `production`.
+async fn limits_of(rehearsals: &Rehearsals<'_>, production: &str) -> Result<Vec<Value>, CallError> {
+    let mut limits = Vec::new();
+    for kind in ["LimitRange", "ResourceQuota"] {
+        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", kind));
+        let api = Api::<DynamicObject>::namespaced_with(
+            rehearsals.stores.client.clone(),
+            production,
+            &resource,
+        );
+        let listed = optional(api.list(&ListParams::default())).await?;
+        limits.extend(
+            listed
+                .iter()
+                .flatten()
+                .map(|live| Scene::limit_like(kind, &json!(live))),
+        );
+    }
+    Ok(limits)
+}
+
+/// Holds the `check` to the admission policies of the namespace `production`, by a dry run there. The rehearsal does not get the labels
+/// that select these policies, because such a label may also open a network path to production.
+async fn admit_check(
+    rehearsals: &Rehearsals<'_>,
+    production: &str,
+    check: Option<&Value>,
+) -> Result<(), String> {
+    let Some(check) = check else {
+        return Ok(());
+    };
+    let (id, objects) = (
+        ObjectId::of_object(production, check),
+        rehearsals.stores.objects,
+    );
+    match objects
+        .write(&id, "v1", check, Write::TryCreate, Actor::Operator)
+        .await
+    {
+        // The API server finds a Job of that name only after the admission.
+        Ok(_) | Err(CallError::Conflict) => Ok(()),
+        Err(error) => Err(format!(
+            "namespace '{production}' would not admit the check Job: {error}"
+        )),
     }
 }
 
