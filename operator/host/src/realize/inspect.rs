@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 use futures::{FutureExt as _, StreamExt as _, channel::mpsc, stream};
 use hanse_core::{
     grant::Visibility,
-    id::{MemberName, OwnerName, PublicKey},
+    id::{MemberName, OwnerName, PublicKey, WorkloadKey},
     inspection::{
         Denial, Meeting, PodCredentials, Query, Request, Response, SignedRequest, find_pod,
         find_pod_of,
@@ -47,6 +47,9 @@ const BYTES_PER_SECOND: u32 = 256 * 1024;
 const SESSIONS_OF_ONE_OWNER: usize = 16;
 const SESSIONS_OF_GUESTS: usize = 64;
 
+/// One namespace leaves half of its owner's sessions to the other tenants.
+const SESSIONS_OF_ONE_NAMESPACE: usize = SESSIONS_OF_ONE_OWNER / 2;
+
 /// A session ends this soon after its grant or its asker's membership.
 const CHECK_SESSION_EVERY: Duration = Duration::from_secs(1);
 
@@ -57,8 +60,8 @@ pub(super) struct Inspector<'a> {
     stores: &'a Stores<'a>,
     rehearsals: &'a Rehearsals<'a>,
     opened: mpsc::UnboundedSender<Opened>,
-    /// The open sessions of each owner, which bound `opened`.
-    sessions: Mutex<BTreeMap<OwnerName, usize>>,
+    /// The workload of each open session. They bound `opened`.
+    sessions: Mutex<Vec<WorkloadKey>>,
 }
 
 /// Answers until it is dropped.
@@ -297,18 +300,12 @@ impl Inspector<'_> {
         let asker = format!("member '{}' of owner '{owner}'", self.asker(request, key)?);
         let (session, credentials) = Session::new(meeting, pod, asker)?;
         let mut sessions = self.sessions.lock();
-        let of_guests: usize = sessions
-            .iter()
-            .filter(|(it, _)| *it != own)
-            .map(|(_, count)| count)
-            .sum();
-        let count = sessions.entry(owner.clone()).or_default();
-        if *count >= SESSIONS_OF_ONE_OWNER || owner != own && of_guests >= SESSIONS_OF_GUESTS {
+        if !has_room(&sessions, &request.workload, own) {
             return Err(Denial::Unavailable(
                 "it has too many shells and tunnels".into(),
             ));
         }
-        *count += 1;
+        sessions.push(request.workload.clone());
         _ = self.opened.unbounded_send((session, request.clone(), key));
         Ok(credentials)
     }
@@ -323,14 +320,42 @@ impl Inspector<'_> {
             () = session.serve(self.stores) => {}
             () = withdrawn => {}
         }
-        *self
-            .sessions
-            .lock()
-            .entry(request.workload.owner)
-            .or_insert(1) -= 1;
+        let mut sessions = self.sessions.lock();
+        if let Some(index) = sessions.iter().position(|open| *open == request.workload) {
+            sessions.swap_remove(index);
+        }
     }
+}
+
+/// Whether `workload` may have a session beside the `open` sessions, in a cluster of the owner `own`.
+fn has_room(open: &[WorkloadKey], workload: &WorkloadKey, own: &OwnerName) -> bool {
+    let of_owner = || open.iter().filter(|other| other.owner == workload.owner);
+    let of_namespace = of_owner().filter(|other| other.namespace == workload.namespace);
+    let of_guests = open.iter().filter(|other| other.owner != *own);
+    of_namespace.count() < SESSIONS_OF_ONE_NAMESPACE
+        && of_owner().count() < SESSIONS_OF_ONE_OWNER
+        && (workload.owner == *own || of_guests.count() < SESSIONS_OF_GUESTS)
 }
 
 fn starting() -> Denial {
     Denial::Unavailable("its operator is starting".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_namespace_leaves_sessions_for_the_other_namespaces_of_its_owner() {
+        let key = |text: &str| text.parse::<WorkloadKey>().unwrap();
+        let own = key("acme/shop/web").owner;
+        let rooms = |open: &[WorkloadKey]| {
+            ["acme/shop/db", "acme/wiki/web", "beta/shop/web"]
+                .map(|asked| has_room(open, &key(asked), &own))
+        };
+        let mut open = vec![key("acme/shop/web"); 8];
+        assert_eq!(rooms(&open), [false, true, true]);
+        open.extend(vec![key("acme/blog/web"); 8]);
+        assert_eq!(rooms(&open), [false, false, true]);
+    }
 }

@@ -1,6 +1,13 @@
 //! Serves one shell or tunnel: it answers the user's `kubectl` as an API server with one pod, and passes that pod's stream on.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 
 use axum::body::Body;
 use futures::{StreamExt as _, stream::FuturesUnordered};
@@ -27,10 +34,10 @@ use rustls::{
 use serde_json::{Value, json};
 use tokio::{
     io::{self, AsyncWriteExt as _, BufReader, DuplexStream},
-    time::timeout,
+    time::{Instant, sleep, timeout},
 };
 use tokio_rustls::TlsAcceptor;
-use tokio_util::task::AbortOnDropHandle;
+use tokio_util::{io::InspectReader, task::AbortOnDropHandle};
 
 use crate::realize::{objects::id::ObjectId, stores::Stores};
 
@@ -42,6 +49,15 @@ const STREAM_WITHIN: Duration = Duration::from_secs(30);
 
 /// After the end of the pod's output, `kubectl` has this long to read the rest. A close would discard the buffers on the way.
 const READ_WITHIN: Duration = Duration::from_mins(2);
+
+/// A stream without traffic ends after this time, which is the kubelet's default for its own streams.
+const IDLE_FOR: Duration = Duration::from_hours(4);
+
+/// `kubectl` pings this often, so no stream is ever silent.
+const PING_EVERY: Duration = Duration::from_secs(5);
+
+/// The pings of both sides and their answers stay below this, even as frames of SPDY inside a `WebSocket`. One typed command exceeds it.
+const PING_BYTES: usize = 256;
 
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -252,10 +268,18 @@ fn refusal(status: StatusCode, message: &str) -> Response<Body> {
     )
 }
 
-/// Copies until the user has closed the connection. Input that the pod no longer takes is dropped, so that its last output arrives.
+/// Copies until the user has closed the connection or left it idle. Input that the pod no longer takes is dropped, so that its last output arrives.
 async fn splice(user: Upgraded, pod: Upgraded) {
-    let (mut from_user, mut to_user) = io::split(TokioIo::new(user));
+    let (from_user, mut to_user) = io::split(TokioIo::new(user));
     let (from_pod, mut to_pod) = io::split(TokioIo::new(pod));
+    let carried_bytes = AtomicUsize::new(0);
+    let count = |read: &[u8]| {
+        carried_bytes.fetch_add(read.len(), Ordering::Relaxed);
+    };
+    let (mut from_user, from_pod) = (
+        InspectReader::new(from_user, count),
+        InspectReader::new(from_pod, count),
+    );
     let input = async {
         if io::copy(&mut from_user, &mut to_pod).await.is_err() {
             _ = io::copy(&mut from_user, &mut io::sink()).await;
@@ -268,10 +292,39 @@ async fn splice(user: Upgraded, pod: Upgraded) {
         )
         .await;
         _ = to_user.flush().await;
-        tokio::time::sleep(READ_WITHIN).await;
+        sleep(READ_WITHIN).await;
     };
     tokio::select! {
         () = input => {}
         () = output => {}
+        () = await_idleness(&carried_bytes) => {}
+    }
+}
+
+/// Ends once a stream has carried no more than pings for [`IDLE_FOR`].
+async fn await_idleness(carried_bytes: &AtomicUsize) {
+    let mut used = Instant::now();
+    while used.elapsed() < IDLE_FOR {
+        sleep(PING_EVERY).await;
+        if carried_bytes.swap(0, Ordering::Relaxed) > PING_BYTES {
+            used = Instant::now();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn traffic_prolongs_a_stream_and_pings_do_not() {
+        for (bytes, expected) in [
+            (PING_BYTES, IDLE_FOR),
+            (PING_BYTES + 1, IDLE_FOR + PING_EVERY),
+        ] {
+            let began = Instant::now();
+            await_idleness(&AtomicUsize::new(bytes)).await;
+            assert_eq!(began.elapsed(), expected);
+        }
     }
 }
