@@ -274,16 +274,22 @@ impl Objects {
         self.visit(kind, namespace, any, visit).await
     }
 
-    /// Some pods.
+    /// Some pods, read in pages. With a limit in `which`, it reads only the first page.
     pub(crate) async fn pods(
         &self,
         namespace: &str,
         which: &ListParams,
     ) -> Result<Vec<Value>, CallError> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
-        let found = bounded(api.list(which)).await?;
-        let pods = found.items.iter().map(serde_json::to_value);
-        Ok(pods.flatten().collect())
+        let (mut page, mut pods) = (which.clone().limit(which.limit.unwrap_or(PAGE)), Vec::new());
+        loop {
+            let found = bounded(api.list(&page)).await?;
+            pods.extend(found.items.into_iter().flat_map(serde_json::to_value));
+            match found.metadata.continue_.filter(|token| !token.is_empty()) {
+                Some(token) if which.limit.is_none() => page = page.continue_token(&token),
+                Some(_) | None => return Ok(pods),
+            }
+        }
     }
 
     /// Visits the metadata of the objects of a kind that `which` selects, in one namespace or, if it is empty, in all, until
