@@ -19,6 +19,10 @@
 {{- printf "%s:%s" .Release.Namespace (include "hanse.fullname" .) }}
 {{- end }}
 
+{{- define "hanse.priorityClass" -}}
+{{- .Values.priorityClassName | default (printf "%s.%s" (include "hanse.fullname" .) .Release.Namespace) }}
+{{- end }}
+
 {{/* The ClusterRole of the account that applies manifests. Empty if neither the chart nor its user provides it. */}}
 {{- define "hanse.workloadRole" -}}
 {{- if .Values.rbac.workloadRole }}

@@ -33,9 +33,7 @@ spec:
       enableServiceLinks: false
       # The gateway serves for up to 25 s after SIGTERM.
       terminationGracePeriodSeconds: 30
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
-      {{- end }}
+      priorityClassName: {{ include "hanse.priorityClass" . }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}

@@ -30,7 +30,7 @@ pub(super) async fn with_cluster_ips(cluster: &Cluster) -> Cluster {
                 addresses.extend(ip.map(|ip| SocketAddr::new(ip, port).to_string()));
             }
             Err(error) => {
-                warn!(service = name, %error, "cannot read the operators' Service, so new fences need DNS")
+                warn!(service = name, %error, "cannot read the operators' Service, so new fences need DNS");
             }
         }
     }

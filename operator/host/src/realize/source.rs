@@ -210,7 +210,8 @@ impl Sources<'_> {
             self.give_up_claims(restore, built, observed).await?;
         }
         volumes::make_no_deleted_claim(built, observed, &claims);
-        prepared.loss = volumes::loss(key, observed, &claims);
+        prepared.loss = volumes::loss(built, observed, &claims);
+        self.adopt_new_claims(key, observed).await;
         built.verified.set_observed(observed.clone());
         prepared.pending = self.observe(key, observed).await;
         if let Ok(cause) = &prepared.pending {
@@ -219,7 +220,7 @@ impl Sources<'_> {
                 .await;
         }
         if let Some(restore) = restore.filter(|_| matches!(prepared.pending, Ok(None))) {
-            let restored = Box::pin(self.restore(key, &restore)).await;
+            let restored = Box::pin(self.restore(key, observed, &restore)).await;
             prepared.restoring = restored.unwrap_or_else(|error| Some(error.to_string()));
         }
         Ok(None)

@@ -91,6 +91,7 @@ const CASES: [(&str, Shape, &[Step]); 6] = [
             Step::Leave { orphans: false },
             Step::Scale(1),
             Step::Scale(2),
+            Step::Scale(0),
         ],
     ),
     (
@@ -124,11 +125,9 @@ pub async fn mistakes() -> Result<Report> {
         admin.releases.push(Release::new(name.to_owned(), shape, 0));
     }
     let round = admin.work(async |release, fleet| {
-        let steps = CASES
-            .iter()
-            .filter(|(name, ..)| *name == release.name)
-            .flat_map(|(.., steps)| *steps);
-        for step in [&Step::Install].into_iter().chain(steps) {
+        let case = CASES.iter().find(|(name, ..)| *name == release.name);
+        let (.., steps) = case.context("it is no case")?;
+        for step in [&Step::Install].into_iter().chain(*steps) {
             release.take_turn(fleet, &[*step]).await?;
         }
         Ok(())

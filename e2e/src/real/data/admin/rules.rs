@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::{
     cluster,
     release::{Notes, Release, Server, false_condition, name_of, ready_pods, servers},
+    shape::Values,
 };
 use crate::{
     condition::await_condition,
@@ -280,6 +281,13 @@ impl Release {
             self.remark(&last);
             if let Err(error) = self.run(fleet, self.source, &command).await {
                 self.remark(&format!("{error:#}").replace('\n', " "));
+            }
+            if command.ends_with(" --replicas=1") {
+                self.revisions = vec![Values {
+                    replicas: 1,
+                    ..self.values()
+                }];
+                self.repair_control(fleet).await?;
             }
         }
         bail!("{MAX_REMEDIES} commands have not helped: {last}")

@@ -22,7 +22,7 @@ pub struct LiveClaim {
 
 /// The record of a source's claims.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub struct KnownClaims {
     /// The UID of each claim that has held the data, by the claim's name.
     uids: BTreeMap<String, String>,
@@ -32,6 +32,9 @@ pub struct KnownClaims {
     /// The claims that are deleted or replaced.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     lost: BTreeSet<String>,
+    /// The claims that a retention policy has deleted in the primary since that consent.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    scaled_away: BTreeSet<String>,
 }
 
 impl KnownClaims {
@@ -49,11 +52,17 @@ impl KnownClaims {
             adopted: adopt.or(self.adopted),
             ..Self::default()
         };
+        if is_primary && !starts_anew {
+            next.scaled_away.clone_from(&self.scaled_away);
+        }
         for name in copied {
             let known = self.uids.get(name).filter(|_| !starts_anew);
             let (uid, is_lost) = match (known, live.get(name)) {
                 (None, None) => continue,
-                (_, Some(claim)) if claim.is_scaled_away => continue,
+                (_, Some(claim)) if claim.is_scaled_away => {
+                    next.scaled_away.extend(is_primary.then(|| name.clone()));
+                    continue;
+                }
                 (Some(known), None) => (known, true),
                 (Some(known), Some(claim)) if is_primary && *known != claim.uid => (known, true),
                 (_, Some(claim)) => (&claim.uid, claim.is_deleted),
@@ -80,6 +89,22 @@ impl KnownClaims {
     #[must_use]
     pub fn lost(&self) -> &BTreeSet<String> {
         &self.lost
+    }
+
+    /// The claims that a retention policy has deleted, and that the movers still expect.
+    pub fn scaled_away(&self) -> impl Iterator<Item = &String> {
+        self.scaled_away.iter()
+    }
+
+    /// Whether a `StatefulSet` has made a claim again that its policy had deleted, and no other claim lacks its data. The movers then
+    /// need the consent to start with these volumes.
+    #[must_use]
+    pub fn needs_adoption(&self) -> bool {
+        self.lost.is_empty()
+            && self
+                .scaled_away
+                .iter()
+                .any(|name| self.uids.contains_key(name))
     }
 
     /// Whether each known claim is among the `live` claims, and is not being deleted.
@@ -145,5 +170,15 @@ mod tests {
             .values_mut()
             .for_each(|claim| claim.is_scaled_away = true);
         assert!(known().are_intact(&claims));
+
+        let copied = ["data".to_owned()];
+        let gone = known().after(&copied, &claims, true, None);
+        let again = gone.after(&copied, &live("second"), true, None);
+        assert!(!gone.needs_adoption() && again.needs_adoption() && again.lost().is_empty());
+        assert!(
+            !again
+                .after(&copied, &live("second"), true, Some(Epoch(2)))
+                .needs_adoption()
+        );
     }
 }

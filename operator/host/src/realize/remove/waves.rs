@@ -9,6 +9,7 @@ use hanse_core::{
     data::is_added_by_driver,
     health::{labels_of_pods, runs_any},
     id::WorkloadKey,
+    source::helm::guard_name,
     state::Keep,
     workload::{Departure, Manifest, ManifestId, Stop},
 };
@@ -103,8 +104,10 @@ async fn remove_one(
     is_guest: bool,
 ) -> Result<Fate, CallError> {
     let keep = match terms.keep {
-        // An orphaned application needs no mover. The store keeps its older copies.
-        Keep::Everything if is_added_by_driver(&id.name, key) => Keep::Volumes,
+        // An orphaned application needs no mover, and no guard against Helm. The store keeps its older copies.
+        Keep::Everything if is_added_by_driver(&id.name, key) || id.name == guard_name(key) => {
+            Keep::Volumes
+        }
         keep => keep,
     };
     let heirs = &terms.heirs;

@@ -395,7 +395,7 @@ fn fails_to_start(pod: &Value) -> bool {
 }
 
 /// Whether a controller replaces the pod, and loses no work by that.
-fn is_replaced(pod: &Value) -> bool {
+pub(super) fn is_replaced(pod: &Value) -> bool {
     let mut owners = pod["metadata"]["ownerReferences"]
         .as_array()
         .into_iter()

@@ -18,10 +18,10 @@ use hanse_operator_member::cluster::CallError;
 use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::json;
 
-use super::{Pending, Sources, bind, takeover::Deployed};
+use super::{Pending, Sources, bind, fences::is_replaced, takeover::Deployed};
 use crate::realize::{
     build::Built,
-    objects::{claims::CLAIM, id::ObjectId, inventory::Observed},
+    objects::{Actor, claims::CLAIM, id::ObjectId, inventory::Observed},
 };
 
 /// An owner's order to restore.
@@ -74,7 +74,12 @@ impl Sources<'_> {
     }
 
     /// Returns the cause of a wait.
-    pub(super) async fn restore(&self, key: &WorkloadKey, restore: &Restore) -> Pending {
+    pub(super) async fn restore(
+        &self,
+        key: &WorkloadKey,
+        observed: &Observed,
+        restore: &Restore,
+    ) -> Pending {
         let stores = self.stores;
         bind(
             &stores.objects.bindings,
@@ -82,7 +87,7 @@ impl Sources<'_> {
             key.namespace.as_str(),
         )
         .await?;
-        let (mut wait, mut written) = (None, Vec::new());
+        let (mut wait, mut written, mut has_other_secrets) = (None, Vec::new(), false);
         for deployed in &restore.objects {
             let id = &deployed.id;
             let found = stores.objects.get(id, &deployed.version).await?;
@@ -92,7 +97,10 @@ impl Sources<'_> {
                 }
                 Some(found) if !may_overwrite(key, restore, deployed, &found) => {}
                 Some(_) | None if !self.is_confined(key, deployed).await? => {}
-                Some(_) | None => {
+                found => {
+                    has_other_secrets |= found.is_some_and(|it| {
+                        id.is("", "Secret") && it.data["data"] != deployed.object["data"]
+                    });
                     self.deploy(&restore.source, deployed).await?;
                     written.push(deployed);
                 }
@@ -100,6 +108,15 @@ impl Sources<'_> {
         }
         for deployed in written {
             self.give_to_maker(deployed).await?;
+        }
+        // The pods have started with the passwords of a new install, which do not open the data.
+        if let Some(holder) = self.holder(key, observed).filter(|_| has_other_secrets) {
+            for pod in holder.pods().await?.iter().filter(|pod| is_replaced(pod)) {
+                stores
+                    .objects
+                    .delete_pod(pod, Actor::of(stores.cluster))
+                    .await?;
+            }
         }
         if wait.is_none() {
             let request = Steering::ConfirmRestore {

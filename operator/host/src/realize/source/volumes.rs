@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use hanse_core::{
     cause::{Cause, Wait},
-    data::{Role, TEMPLATE_CLAIM_ANNOTATION, is_mover},
+    command::Command,
+    data::{DataDecision, Role, TEMPLATE_CLAIM_ANNOTATION, is_mover},
     id::WorkloadKey,
     source::{KnownClaims, LiveClaim},
 };
@@ -39,8 +40,39 @@ pub(super) fn make_no_deleted_claim(built: &mut Built<'_>, observed: &Observed, 
     built.done.extend(unwanted.map(|claim| claim.id));
 }
 
-/// The wait of a source that has lost a claim.
-pub(super) fn loss(key: &WorkloadKey, observed: &Observed, live: &Claims) -> Option<Wait> {
+/// The wait of a source that lacks a claim.
+pub(super) fn loss(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<Wait> {
+    lost_claim(built.verified.key(), observed, live).or_else(|| emptied_set(built, observed, live))
+}
+
+/// A `StatefulSet` without replicas keeps the mover of its first ordinal, although its policy may have deleted that ordinal's claims.
+fn emptied_set(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<Wait> {
+    let mut gone = observed
+        .claims
+        .scaled_away()
+        .filter(|name| !live.contains_key(*name));
+    let (claim, set) = gone.find_map(|claim| {
+        let (stem, _) = claim.rsplit_once('-')?;
+        let mut sets = built.verified.spec().manifests.iter();
+        let set = sets.find(|it| {
+            it.kind == "StatefulSet"
+                && it.replicas() == Some(0)
+                && stem.ends_with(&format!("-{}", it.name))
+        })?;
+        built
+            .verified
+            .spec()
+            .copied_claims()
+            .contains(claim)
+            .then_some((claim, &set.name))
+    })?;
+    let namespace = &observed.namespace;
+    Some(Wait::from(format!(
+        "claim '{claim}', which `whenScaled: Delete` has deleted: the copies go on after `kubectl -n {namespace} scale statefulset {set} --replicas=1`"
+    )))
+}
+
+fn lost_claim(key: &WorkloadKey, observed: &Observed, live: &Claims) -> Option<Wait> {
     let is_awaited = |name: &&String| observed.runs || !observed.claims.may_make(name);
     let name = observed.claims.lost().iter().find(is_awaited)?;
     let fate = match live.get(name) {
@@ -74,6 +106,35 @@ impl Sources<'_> {
             live.insert(metadata.name.unwrap_or_default(), claim);
         }
         Ok(live)
+    }
+
+    /// Lets the movers start with an empty claim that a `StatefulSet` has made after its policy had deleted the former claim.
+    pub(super) async fn adopt_new_claims(&self, key: &WorkloadKey, observed: &Observed) {
+        let (ledger, member) = (self.stores.ledger, &self.stores.cluster.member);
+        let epoch = ledger
+            .slice()
+            .filter(|_| observed.claims.needs_adoption())
+            .and_then(|slice| {
+                let lineage = slice
+                    .workload(key)?
+                    .lineage
+                    .as_ref()
+                    .filter(|it| it.source == *member)?;
+                Some(lineage.epoch_under(slice.members.get(member)?.lease.epoch()))
+            });
+        if let Some(epoch) = epoch {
+            let decision = DataDecision::Promote {
+                epoch,
+                member: Some(member.clone()),
+                after_ms: None,
+            };
+            ledger
+                .confirm(Command::DecideData {
+                    workload: key.clone(),
+                    decision,
+                })
+                .await;
+        }
     }
 
     /// Stops each mover that alone keeps a deleted claim alive, or that follows while the hold is unproven. A deleted claim is still
