@@ -106,7 +106,7 @@ spec:
                 - time
                 type: object
               conditions:
-                description: 'Conditions of the federation. `Ready`: attached and quorate. `Quorate`: a majority of voters is reachable. `Attached`: this member''s stream to the leader is open. `Configured`: this operator''s flags match the federation''s timings, and the ledger accepted this cluster''s requests. `Braked`: so many members are silent at once that their replicas are not rescheduled before their leases expire. `Verified`: this member''s view of the ledger matches the signed checkpoint.'
+                description: 'Conditions of the federation. `Ready`: attached and quorate. `Quorate`: a majority of voters is reachable. `Attached`: this member''s stream to the leader is open. `Configured`: this operator''s flags match the federation''s timings, and the ledger accepted this cluster''s requests. `Braked`: so many members are silent at once that their replicas are not rescheduled before their leases expire. `Verified`: this member''s view of the ledger matches the signed checkpoint. `KeptCopies`: the copies that outlive deleted workloads.'
                 items:
                   description: The latest observation of one aspect of an object's state.
                   properties:
