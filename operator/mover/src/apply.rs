@@ -54,8 +54,11 @@ pub(crate) fn admit(
     let outline = memory
         .trees
         .validate(&repository, copy.snapshot, volumes, is_irreversible)?;
+    // A member that rejoins has saved its files as an older copy, so an empty claim of the primary erases nothing.
+    let are_files_saved = discard.is_some() && store.state().saved == discard;
     for volume in volume::list(volumes)? {
         if outline.volumes.get(&volume.name) == Some(&0)
+            && !are_files_saved
             && !delivery.gaps.is_busy
             && !volume.is_empty()?
         {

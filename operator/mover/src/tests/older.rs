@@ -204,6 +204,17 @@ fn no_automatic_rejoin_replaces_files_that_never_were_a_copy() {
 }
 
 #[test]
+fn a_member_that_has_saved_its_files_follows_an_empty_claim() {
+    let (primary, source, replica) = pair();
+    fs::remove_file(primary.path("file")).unwrap();
+    replica.order("save", "9");
+    replica.order("discard", "9");
+    replica.follow(&source).copy_once().unwrap();
+    assert_eq!(replica.listing(), primary.listing());
+    assert_eq!(kept(&replica), [(Reason::Replaced, 1)]);
+}
+
+#[test]
 fn a_resync_frees_the_saved_files() {
     let (_primary, source, replica) = pair();
     let mut follower = replica.follow(&source);
