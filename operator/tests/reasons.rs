@@ -10,8 +10,8 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use hanse_crds::condition::{
-    LEFT_BEHIND, RECOVERING, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TERMS_PENDING, UNPREPARED,
-    WRITES_SET_ASIDE,
+    COPY_KEPT, DATA_LOST, LEFT_BEHIND, RECOVERING, RESTORING, SOURCE_NOT_CAPTURED,
+    SOURCE_UPGRADING, TERMS_PENDING, UNPREPARED, WRITES_SET_ASIDE,
 };
 
 fn read(path: &str) -> String {
@@ -78,8 +78,11 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
     used.extend(words(&read("home/src/report/rollout.rs"), '"'));
     used.extend(
         [
+            COPY_KEPT,
+            DATA_LOST,
             LEFT_BEHIND,
             RECOVERING,
+            RESTORING,
             SOURCE_NOT_CAPTURED,
             SOURCE_UPGRADING,
             TERMS_PENDING,

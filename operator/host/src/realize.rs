@@ -14,6 +14,7 @@
 //! | module | job |
 //! |---|---|
 //! | [`metrics`] | the metrics of rounds |
+//! | [`fence_address`] | looks up the address at which fences reach the operators |
 //! | [`objects`] | reads, writes and watches this cluster's objects, and stores the inventories |
 //! | [`acme`] | stores the DNS-01 challenges of ACME clients |
 //! | [`ledger`] | reads the slice and the lease, and proposes confirmations |
