@@ -79,7 +79,13 @@ pub(super) fn for_divergence(
 ) -> String {
     let workload = key.argument();
     let promote = format!("`kubectl hanse promote {workload} {member}` starts them");
-    if !owned.has_proven_primary() {
+    // Right after a rewind or a restore, a promotion would only undo that decision.
+    let is_starting = owned
+        .source_copy()
+        .is_some_and(|copy| copy.is_unproven && !copy.never_started);
+    if is_starting && owned.rejoins(member) {
+        "it keeps the writes that the primary lacks, and follows again by itself once the primary has stayed ready".to_owned()
+    } else if !owned.has_proven_primary() {
         format!("it keeps the writes that the primary lacks; {promote}")
     } else if owned.rejoins(member) {
         "it cannot continue, and follows again by itself once its member is up".to_owned()

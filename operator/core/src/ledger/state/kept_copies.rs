@@ -73,6 +73,10 @@ impl State {
         if pending.is_none_or(|removal| removal.epoch != of_source) {
             return;
         }
+        self.end_keeping(index, key);
+    }
+
+    fn end_keeping(&mut self, index: u64, key: &WorkloadKey) {
         for member in self.keepers(key) {
             if let Some(mut removal) = self.removals.get(key, &member).copied() {
                 (removal.epoch, removal.moves) = (Epoch(index), false);
@@ -101,7 +105,7 @@ impl State {
         Ok(())
     }
 
-    /// Brings back a deleted workload that has a kept copy, with its keepers as standbys. It leaves a living workload as it is.
+    /// Brings back a deleted workload that has a kept copy, with the keepers of its data as followers. It leaves a living workload as it is.
     pub(super) fn revive(&mut self, index: u64, key: &WorkloadKey) -> Result<(), Rejection> {
         let Some(mut row) = self.workloads.get(key).filter(|row| row.removed).cloned() else {
             return Ok(());
@@ -123,9 +127,14 @@ impl State {
             lineage.diverged.retain(|member| keepers.contains(member));
         }
         self.check_quota(key, None, &row)?;
-        for member in keepers {
-            self.removals.remove(key, &member);
-            self.prepared.insert(key.clone(), member, Epoch(index));
+        if row.lineage.is_some() {
+            for member in keepers {
+                self.removals.remove(key, &member);
+                self.prepared.insert(key.clone(), member, Epoch(index));
+            }
+        } else {
+            // The row has the Secrets, and a standby would start the application before its source does.
+            self.end_keeping(index, key);
         }
         self.trust.tombstones.remove(key);
         self.former_sources.remove(key);

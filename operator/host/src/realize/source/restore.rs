@@ -59,7 +59,7 @@ impl Sources<'_> {
         built: &Built<'_>,
         observed: &mut Observed,
     ) -> Result<(), CallError> {
-        for name in built.verified.spec().copied_claims() {
+        for name in built.verified.written().copied_claims() {
             let id = ObjectId::named(&observed.namespace, ("", CLAIM), &name);
             let found = self.stores.objects.get(&id, "v1").await?;
             let is_lost = |found: DynamicObject| {

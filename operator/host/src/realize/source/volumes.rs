@@ -25,7 +25,7 @@ pub(super) type Claims = BTreeMap<String, LiveClaim>;
 pub(super) fn compare(built: &Built<'_>, known: Option<&Observed>, live: &Claims) -> KnownClaims {
     let placement = built.verified.placement();
     let before = known.map(|known| known.claims.clone()).unwrap_or_default();
-    let copied = built.verified.spec().copied_claims();
+    let copied = built.verified.written().copied_claims();
     before.after(&copied, live, !placement.prepared, placement.orders.adopt)
 }
 
@@ -53,7 +53,7 @@ fn emptied_set(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<
         .filter(|name| !live.contains_key(*name));
     let (claim, set) = gone.find_map(|claim| {
         let (stem, _) = claim.rsplit_once('-')?;
-        let mut sets = built.verified.spec().manifests.iter();
+        let mut sets = built.verified.written().manifests.iter();
         let set = sets.find(|it| {
             it.kind == "StatefulSet"
                 && it.replicas() == Some(0)
@@ -67,7 +67,7 @@ fn emptied_set(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<
             .then_some((claim, &set.name))
     })?;
     let namespace = &observed.namespace;
-    Some(Wait::from(format!(
+    Some(Cause::LostData.with(format!(
         "claim '{claim}', which `whenScaled: Delete` has deleted: the copies go on after `kubectl -n {namespace} scale statefulset {set} --replicas=1`"
     )))
 }

@@ -30,7 +30,7 @@ impl Round<'_> {
             return;
         }
         let note = format!(
-            "its claims may stay in {} (the newest data){}: `kubectl hanse erase {} MEMBER` deletes them in a cluster of another owner",
+            "its claims may stay in {} (the newest data){}: `kubectl hanse erase {} MEMBER` deletes them",
             lineage.source,
             others
                 .iter()
