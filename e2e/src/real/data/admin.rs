@@ -123,7 +123,14 @@ impl Administrator {
         let fleet = &self.fleet;
         let has_controller = self.releases.iter().any(|it| it.shape.has_made_secret);
         let all = self.releases.iter_mut();
-        let all = join_all(all.map(|release| Box::pin(work(release, fleet))));
+        let work_on = async |release: &mut Release| {
+            let result = Box::pin(work(release, fleet)).await;
+            if let Err(error) = &result {
+                release.remark(&format!("stopped: {error:#}").replace('\n', " "));
+            }
+            result
+        };
+        let all = join_all(all.map(&work_on));
         let results = tokio::select! {
             results = all => results,
             never = cluster::make_secrets(fleet), if has_controller => match never {},

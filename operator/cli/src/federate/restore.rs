@@ -16,6 +16,7 @@ use kube::{
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
+use super::take_over::explain_missing_records;
 use crate::{
     data,
     failure::{Asked, Failure},
@@ -126,6 +127,10 @@ pub(super) async fn run(
         sleep(LOOK_EVERY).await;
     }
     streams.answer_line(&format!("{namespace}/{name} is restored"))?;
+    let source = find().await?.and_then(|object| object.spec.source);
+    if let Some(release) = source.and_then(|source| source.helm_release) {
+        explain_missing_records(client.clone(), namespace, &release, streams).await?;
+    }
     match promoted {
         Some(member) => streams.explain(&format!(
             "It runs in {}, and {here} copies its data. Without a host name it returns by itself, and otherwise after \

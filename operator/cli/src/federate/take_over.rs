@@ -98,10 +98,8 @@ pub(super) async fn run(
         streams.explain("The overrides for this cluster are now a part of the captured version: check `spec.overrides` for the other clusters.\n")?;
     }
     match &source.helm_release {
-        Some(release) if lacks_records(client, namespace, release).await => {
-            streams.explain(&format!("This cluster has no record of Helm: `helm upgrade --install {release}` with your values adopts the objects.\n"))
-        }
-        _ => Ok(()),
+        Some(release) => explain_missing_records(client, namespace, release, streams).await,
+        None => Ok(()),
     }
 }
 
@@ -175,11 +173,19 @@ fn step_of(status: &FederatedWorkloadStatus, here: &str) -> Result<Option<String
         .or_else(|| (!is_decided).then(|| "the ledger".to_owned())))
 }
 
-async fn lacks_records(client: Client, namespace: &str, release: &str) -> bool {
+pub(super) async fn explain_missing_records(
+    client: Client,
+    namespace: &str,
+    release: &str,
+    streams: &mut Streams<'_>,
+) -> Result<(), Failure> {
     let (api, which) = (
         Api::<Secret>::namespaced(client, namespace),
         ListParams::default().labels(&format!("owner={OF_HELM},name={release}")),
     );
     let listed = federation::answer(Asked::of("list", "secrets"), api.list_metadata(&which)).await;
-    listed.is_ok_and(|records| records.items.is_empty())
+    if !listed.is_ok_and(|records| records.items.is_empty()) {
+        return Ok(());
+    }
+    streams.explain(&format!("This cluster has no record of Helm: `helm upgrade --install {release}` with your values adopts the objects.\n"))
 }

@@ -469,7 +469,10 @@ impl Release {
         self.repair_control(fleet).await?;
         let restore = format!("kubectl hanse federate {0} -n {0} --restore", self.name);
         let restored = self.run(fleet, self.source, &restore).await;
-        restored.map(drop).context("Data")
+        restored.context("Data")?;
+        let adopt = self.helm_upgrade(self.values()).replace("NS", &self.name);
+        let adopted = self.run(fleet, self.source, &adopt).await;
+        adopted.map(drop).context("Service")
     }
 
     /// The new release generates another password, and may have empty claims. So the status has to lead back to the former release.
