@@ -1,5 +1,7 @@
 //! Two clusters, a witness, and a Helm release without volumes that runs before it is federated.
 
+mod mistakes;
+
 use std::{fs, path::Path, process::Stdio};
 
 use anyhow::{Context as _, Result, ensure};
