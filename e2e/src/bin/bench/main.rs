@@ -10,6 +10,7 @@
 //! | [`traffic`] | the outage that a client sees on real pods, and DNS [`queries`] a second |
 //! | [`data`] | the outage and the loss of a database and a volume on real pods, and copies beside rsync and restic |
 //! | [`harm`] | the downtime that everyday events cost protected applications, beside a plain application |
+//! | [`protect`] | the time until one Helm release is protected, and until many are |
 //! | [`admin`] | whether the mistakes of a random administrator cost data or service |
 //! | [`rollout`] | the requests and writes that bad edits cost on real pods |
 //! | [`planner`] | plans alone, in memory |
@@ -28,6 +29,7 @@ mod ledger;
 mod path;
 mod planner;
 mod propagate;
+mod protect;
 mod queries;
 mod rollout;
 mod scale;
@@ -68,6 +70,8 @@ enum Bench {
     Rollout(rollout::Arguments),
     /// The downtime of protected applications beside a plain application. Needs root, containerd and postgresql-15.
     Harm(harm::Arguments),
+    /// Many Helm releases that are federated at once.
+    Protect(protect::Arguments),
     /// A random administrator on small Helm releases. Needs root, containerd and busybox.
     Admin(admin::Arguments),
     /// What a plan costs.
@@ -88,6 +92,7 @@ async fn main() -> Result<()> {
         Bench::Data(arguments) => data::run(arguments).await,
         Bench::Rollout(arguments) => rollout::run(arguments).await,
         Bench::Harm(arguments) => harm::run(arguments).await,
+        Bench::Protect(arguments) => protect::run(arguments).await,
         Bench::Admin(arguments) => admin::run(arguments).await,
         Bench::Planner(arguments) => planner::run(&arguments),
         Bench::Ledger(arguments) => ledger::run(arguments).await,
