@@ -44,6 +44,9 @@ const MAX_REMEDIES: usize = 4;
 /// The commands that only show something.
 const READING: [&str; 5] = [" copies ", " get ", " logs ", " members", " status"];
 
+/// A message names this verb without arguments when it offers other settings instead of a repair.
+const BARE_VERB: &str = "kubectl hanse federate";
+
 /// The verbs that ask for a confirmation.
 const CONFIRMED: [&str; 4] = [" accept-loss ", " erase ", " promote ", " resync "];
 
@@ -51,7 +54,7 @@ const CONFIRMED: [&str; 4] = [" accept-loss ", " erase ", " promote ", " resync 
 fn remedy_in(message: &str) -> Option<String> {
     let quoted = message.split('`').skip(1).step_by(2);
     let commands: Vec<_> = quoted
-        .filter(|text| text.starts_with("kubectl "))
+        .filter(|text| text.starts_with("kubectl ") && *text != BARE_VERB)
         .filter(|command| READING.iter().all(|verb| !command.contains(verb)))
         .collect();
     let gives_up_the_other =
@@ -365,5 +368,6 @@ mod tests {
             Some("kubectl -n a delete pod b")
         );
         assert_eq!(remedy_in("see `kubectl hanse copies a/b`"), None);
+        assert_eq!(remedy_in("or run `kubectl hanse federate` again"), None);
     }
 }
