@@ -56,9 +56,14 @@ pub(crate) fn admit(
         .validate(&repository, copy.snapshot, volumes, is_irreversible)?;
     // A member that rejoins has saved its files as an older copy, so an empty claim of the primary erases nothing.
     let are_files_saved = discard.is_some() && store.state().saved == discard;
+    // The files of another dataset are no copy that a promotion could start, so only a `resync` can end the wait.
+    let gives_up_leftovers = discard.is_some() && store.state().good.is_none();
     for volume in volume::list(volumes)? {
+        let dataset = volume.marker.as_ref().map(|it| it.position.dataset);
+        let may_be_emptied =
+            are_files_saved || gives_up_leftovers && dataset != Some(position.dataset);
         if outline.volumes.get(&volume.name) == Some(&0)
-            && !are_files_saved
+            && !may_be_emptied
             && !delivery.gaps.is_busy
             && !volume.is_empty()?
         {

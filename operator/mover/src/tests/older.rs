@@ -215,6 +215,19 @@ fn a_member_that_has_saved_its_files_follows_an_empty_claim() {
 }
 
 #[test]
+fn only_a_resync_replaces_leftover_files_with_an_empty_claim() {
+    let ((primary, source, _), leftover) = (pair(), Site::new());
+    fs::remove_file(primary.path("file")).unwrap();
+    leftover.write("other", "application");
+    let mut follower = leftover.follow(&source);
+    follower.copy_once().unwrap_err();
+    assert_eq!(leftover.read("other"), "application");
+    leftover.order("discard", "9");
+    follower.copy_once().unwrap();
+    assert_eq!(leftover.listing(), primary.listing());
+}
+
+#[test]
 fn a_resync_frees_the_saved_files() {
     let (_primary, source, replica) = pair();
     let mut follower = replica.follow(&source);
