@@ -146,7 +146,13 @@ pub(crate) async fn promote(
             .await?;
     }
     let plan = plan::promote(&workload.status, member);
-    carry_out(&workload, plan, &promote.common, streams).await
+    match carry_out(&workload, plan, &promote.common, streams).await {
+        // A deletion waits until the data is back in the source, and then takes the status with the promotion's result away.
+        Err(Failure::Unchanged { .. }) if workload.has_deletion_ended().await? => {
+            streams.answer_line(&format!("The deletion of {workload} has ended."))
+        }
+        result => result,
+    }
 }
 
 pub(crate) async fn accept_loss(

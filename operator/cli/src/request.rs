@@ -30,6 +30,7 @@ pub(crate) struct Workload {
     pub(crate) status: FederatedWorkloadStatus,
     /// Whether `status` is about `spec`, and not about an earlier generation.
     pub(crate) is_observed: bool,
+    was_being_deleted: bool,
 }
 
 impl fmt::Display for Workload {
@@ -53,12 +54,23 @@ impl Workload {
             name,
             spec: Box::new(object.spec),
             is_observed: status.observed_generation >= object.metadata.generation,
+            was_being_deleted: object.metadata.deletion_timestamp.is_some(),
             status,
         })
     }
 
     fn api(&self) -> Api<FederatedWorkload> {
         Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    /// Whether a deletion was under way when the workload was read, and has ended since.
+    pub(crate) async fn has_deletion_ended(&self) -> Result<bool, Failure> {
+        if !self.was_being_deleted {
+            return Ok(false);
+        }
+        let (api, asked) = (self.api(), Asked::of("get", WORKLOADS));
+        let found = federation::answer(asked.within(&self.namespace), api.get_opt(&self.name));
+        Ok(found.await?.is_none())
     }
 
     pub(crate) fn inspector(&self) -> Inspector {
