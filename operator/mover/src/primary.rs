@@ -172,7 +172,10 @@ fn back_up(link: &Arc<Link>, served: &Served) -> Result<(Call, Gaps)> {
         gaps.is_empty() || request.keeps_gaps && !request.is_last,
         "{gaps}"
     );
+    let movers = served.siblings.as_deref().map(Siblings::with_data);
+    let movers = movers.transpose()?.unwrap_or_default();
     let position = served.source.lock().finish(&Finished {
+        movers,
         number,
         tree: made.tree,
         last_write: made.last_write.filter(|_| gaps.is_empty()),

@@ -245,6 +245,21 @@ impl Siblings {
         Ok(has_data)
     }
 
+    /// The movers that are known to have served the workload's data. The Secret lists the mover of a new set before that mover starts.
+    pub(crate) fn with_data(&self) -> Result<Vec<String>> {
+        let known = state::load(&self.paths.store)?.movers;
+        let (mut movers, new): (Vec<_>, Vec<_>) = orders::sets(&self.paths)
+            .into_iter()
+            .partition(|mover| *mover == self.own || known.contains(mover));
+        for mut other in self.others(&new) {
+            let answer = other.ask::<Recollection>(&Question::Recall(self.own.clone()));
+            if answer.is_ok_and(|answer| answer.has_data) {
+                movers.push(other.address);
+            }
+        }
+        Ok(movers)
+    }
+
     fn answer_all(&self, stream: TcpStream) -> Result<()> {
         let secret = handshake::read_secret(&self.paths.secret_file)?;
         let session = handshake::as_primary(&stream, &secret)?;

@@ -35,6 +35,8 @@ pub(crate) struct Finished {
     pub tree: TreeId,
     /// The latest mtime, if the copy equals the volumes: the application has stopped or is idle.
     pub last_write: Option<SystemTime>,
+    /// The movers of this member whose volumes have the workload's data.
+    pub movers: Vec<String>,
 }
 
 impl Source {
@@ -128,7 +130,7 @@ impl Source {
         }
         self.store.update(|state| {
             state.identity = Some(identity);
-            state.movers = orders::sets(&self.paths);
+            state.movers.clone_from(&copy.movers);
         })?;
         Ok(position)
     }

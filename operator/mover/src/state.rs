@@ -81,7 +81,7 @@ pub(crate) struct State {
     /// The last round whose part this mover has stored and not given up. A sibling may still ask for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored: Option<(Id, Step)>,
-    /// The movers of this member that had a part in the last copy.
+    /// The movers of this member whose volumes had the workload's data at the last copy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub movers: Vec<String>,
 }

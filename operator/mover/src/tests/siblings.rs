@@ -258,6 +258,20 @@ fn an_empty_set_is_served_only_if_it_is_new() {
 }
 
 #[test]
+fn a_set_is_new_until_it_has_served_also_if_a_copy_is_made_before_its_start() {
+    let (sets, follower) = (member::<2>(), Site::new());
+    sets[0].site.write("file", "1");
+    sets[1].site.order("expect", "true");
+    let source = sets[0].try_to_serve().unwrap();
+    follower.follow(&source).copy_once().unwrap();
+    assert!(sets[1].siblings.is_new_set().unwrap());
+
+    sets[1].try_to_serve().unwrap();
+    follower.follow(&source).copy_once().unwrap();
+    assert!(!sets[1].siblings.is_new_set().unwrap());
+}
+
+#[test]
 fn no_application_starts_beside_a_mover_that_still_follows() {
     let (former, _, _) = pair();
     let follows = role::lock_as_follower(&former.paths.store).unwrap();
