@@ -339,7 +339,8 @@ impl Sources<'_> {
             .await
     }
 
-    /// A follower's `StatefulSet` has one more claim template, and templates cannot change. So it is made anew, and adopts its pods and claims.
+    /// A follower's `StatefulSet` has one more claim template, and templates cannot change. So it is made anew, and adopts its claims.
+    /// It also adopts its pods, unless they lack a claim: its controller would try to add that claim forever, and neither scale nor roll.
     async fn replace_if_templates_differ(
         &self,
         id: &ObjectId,
@@ -352,12 +353,18 @@ impl Sources<'_> {
         } else {
             None
         };
-        if found.is_none_or(|found| {
-            found.metadata.deletion_timestamp.is_none()
-                && claim_templates(&found.data) == claim_templates(wanted)
-        }) {
+        let Some(found) = found else {
+            return Ok(());
+        };
+        let (present, wanted) = (claim_templates(&found.data), claim_templates(wanted));
+        if found.metadata.deletion_timestamp.is_none() && present == wanted {
             return Ok(());
         }
+        let deletion = if wanted.iter().all(|template| present.contains(template)) {
+            DeleteParams::orphan()
+        } else {
+            DeleteParams::background()
+        };
         let gone = async {
             while let Some(found) = objects.get(id, version).await? {
                 // With `whenDeleted: Delete`, its controller may own the claims again after the garbage collector has released them.
@@ -365,7 +372,7 @@ impl Sources<'_> {
                     && claims::retain(objects, id, version, &found).await?
                 {
                     let api = objects.api(id, version).await?;
-                    optional(api.delete(&id.name, &DeleteParams::orphan())).await?;
+                    optional(api.delete(&id.name, &deletion)).await?;
                 }
                 sleep(LOOK_AGAIN).await;
             }
