@@ -280,11 +280,8 @@ impl Sources<'_> {
         if fenced.is_empty() {
             return Ok(None);
         }
-        // A pod that waits for its fence or its guard has never served, and a disruption budget may forbid its eviction.
-        for pod in fenced
-            .iter()
-            .filter(|pod| pod["status"]["phase"] == "Pending")
-        {
+        // Such a pod has run nothing of the application, and would keep the restart of the others waiting.
+        for pod in fenced.iter().filter(|pod| has_not_begun(pod)) {
             holder
                 .objects
                 .delete_pod(pod, Actor::of(holder.cluster))
@@ -376,15 +373,27 @@ fn is_ready(pod: &Value) -> bool {
     conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }
 
+/// Whether no container of the application has started in the pod, because it waits for a node, its fence or its guard.
+fn has_not_begun(pod: &Value) -> bool {
+    let statuses = pod["status"]["initContainerStatuses"].as_array();
+    let has_started = |container: &Value| {
+        !name_of_container(container).starts_with("hanse-")
+            && (container["state"]["waiting"].is_null() || container["restartCount"] != 0)
+    };
+    pod["status"]["phase"] == "Pending" && !statuses.into_iter().flatten().any(has_started)
+}
+
+fn name_of_container(container: &Value) -> &str {
+    container["name"].as_str().unwrap_or_default()
+}
+
 /// Whether a container keeps crashing, or the fence has had no pass in the minute of its startup probe, or its image cannot be pulled.
 fn fails_to_start(pod: &Value) -> bool {
     let statuses = |field: &str| pod["status"][field].as_array().into_iter().flatten();
     let keeps_crashing =
         |container: &Value| container["restartCount"].as_u64() >= Some(CRASHES_TO_FAIL);
     let is_stuck_fence = |container: &Value| {
-        container["name"]
-            .as_str()
-            .is_some_and(|name| name.starts_with("hanse-fence"))
+        name_of_container(container).starts_with("hanse-fence")
             && container["started"] != true
             && (container["restartCount"].as_u64() > Some(0)
                 || container["state"]["waiting"]["reason"] == "ImagePullBackOff")
