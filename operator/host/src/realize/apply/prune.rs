@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hanse_core::{
     data::is_added_by_driver,
     health::Health,
+    level::Level,
     workload::{Departure, VolumePolicy, references},
 };
 
@@ -155,10 +156,14 @@ impl Round<'_> {
             .source
             .as_ref()
             .is_some_and(|source| source.runs);
+        // Below this level, a set of volumes leaves the workload although its claims still exist.
+        let slice = self.stores.ledger.slice();
+        let has_lost_claims = is_running_source
+            && slice.is_some_and(|slice| slice.federation.level >= Level::KEPT_COPIES);
         let is_obsolete = |id: &ObjectId| {
             id.is("", CLAIM)
                 && spec.source.is_some()
-                && (is_running_source && is_added_by_driver(&id.name, key)
+                && (has_lost_claims && is_added_by_driver(&id.name, key)
                     || spec.deletes_when_scaled(key, &id.name))
         };
         for id in due.extract_if(.., is_obsolete).collect::<Vec<_>>() {
