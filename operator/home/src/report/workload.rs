@@ -42,6 +42,8 @@ pub(super) struct Question<'a> {
     pub(super) owned: Option<&'a OwnedWorkload>,
     /// Why the object, as it is written, is not what the ledger has.
     pub(super) problem: Option<&'a Problem>,
+    /// Whether the object is being deleted. Its problem is then the cause of the deletion's wait.
+    pub(super) is_deleted: bool,
     pub(super) generation: Option<i64>,
     /// Whether the ledger has the object as it is at this generation.
     pub(super) accepted: bool,
@@ -383,7 +385,8 @@ fn findings(
         ),
         (None, of_data) => of_data,
     };
-    let of_source = Finding::worse(of_data, source::protection(owned, question.problem));
+    let of_capture = question.problem.filter(|_| !question.is_deleted);
+    let of_source = Finding::worse(of_data, source::protection(owned, of_capture));
     findings.extend(Finding::worse(
         of_source,
         drill::protection(question.key, owned),

@@ -145,6 +145,7 @@ impl Workloads<'_> {
             key: &key,
             owned: slice.workload(&key),
             problem: problem.as_ref(),
+            is_deleted: object.metadata.deletion_timestamp.is_some(),
             generation: object.metadata.generation,
             accepted: self.problems.accepted.of(&key) == object.metadata.generation,
             quorate: standing.quorate,
