@@ -127,6 +127,7 @@ impl Administrator {
             let result = Box::pin(work(release, fleet)).await;
             if let Err(error) = &result {
                 release.remark(&format!("stopped: {error:#}").replace('\n', " "));
+                release.save(fleet).await;
             }
             result
         };
@@ -150,7 +151,7 @@ impl Administrator {
         let failure = format!("{}: {error:#}\n{}", release.name, release.script());
         writeln!(io::stderr(), "FAILED {failure}")?;
         self.report.failures.push(failure);
-        release.save_and_delete(&self.fleet).await;
+        release.delete(&self.fleet).await;
         Ok(())
     }
 }

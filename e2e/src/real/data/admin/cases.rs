@@ -42,7 +42,7 @@ const fn stateful_set(deletes: bool) -> Storage {
 }
 
 /// The name and the shape of each release, and its steps.
-const CASES: [(&str, Shape, &[Step]); 6] = [
+const CASES: [(&str, Shape, &[Step]); 7] = [
     (
         "gone",
         GUEST,
@@ -105,6 +105,20 @@ const CASES: [(&str, Shape, &[Step]); 6] = [
             Step::DeleteNamespace(Sequel::Restore),
             Step::TogglePin,
             Step::Promote,
+        ],
+    ),
+    (
+        "grow",
+        Shape {
+            storage: stateful_set(false),
+            is_fenced: false,
+            ..OWN
+        },
+        &[
+            Step::Scale(3),
+            Step::Scale(1),
+            Step::TakeOver,
+            Step::Scale(2),
         ],
     ),
     (

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::{
+    condition::{SOON, await_condition},
     real::{
         Machine, RealFleet,
         data::{HOME, releases, setup},
@@ -37,6 +38,11 @@ const SPARE_VOLUMES: usize = 110;
 
 const ENCRYPTED_SECRETS: &str = "/apis/secrets.example.com/v1/encryptedsecrets";
 
+/// The socket of `kubectl proxy` in a machine's directory.
+const API_SOCKET: &str = "api.sock";
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+
 const RECONCILE_EVERY: Duration = Duration::from_secs(3);
 
 /// Boots the clusters with Hanse of this checkout, or of a released commit.
@@ -46,7 +52,10 @@ pub(super) async fn start(commit: Option<&str>) -> Result<RealFleet> {
         .import_program("registry.example/busybox:1", "/bin/busybox")
         .await?;
     let definition = yaml::foreign_definition("secrets.example.com", "EncryptedSecret");
+    // The provider is set already if this process has started another fleet.
+    _ = rustls::crypto::ring::default_provider().install_default();
     for machine in &fleet.machines {
+        start_proxy(machine).await?;
         machine.apply(&definition).await?;
     }
     let home = fleet.machine(HOME)?;
@@ -85,7 +94,7 @@ pub(super) async fn start(commit: Option<&str>) -> Result<RealFleet> {
     Ok(fleet)
 }
 
-/// The items of a list in the API server, without the cost of kubectl's discovery.
+/// The items of a list in the API server.
 pub(super) async fn list(machine: &Machine, path: &str) -> Result<Vec<Value>> {
     let mut list = get(machine, path).await?;
     ensure!(list["items"].is_array(), "{path} is no list");
@@ -93,10 +102,26 @@ pub(super) async fn list(machine: &Machine, path: &str) -> Result<Vec<Value>> {
 }
 
 pub(super) async fn get(machine: &Machine, path: &str) -> Result<Value> {
-    let answer = machine
-        .shell(&format!("kubectl get --raw '{path}'"))
-        .await?;
-    Ok(serde_json::from_str(&answer)?)
+    let client = reqwest::Client::builder()
+        .unix_socket(machine.directory().join(API_SOCKET))
+        .tls_certs_only([])
+        .timeout(ANSWER_WITHIN)
+        .build()?;
+    let answer = client.get(format!("http://localhost{path}")).send().await?;
+    Ok(answer.error_for_status()?.json().await?)
+}
+
+/// Starts the proxy that [`get`] uses. It ends with the machine's power. A kubectl for each look would take a quarter of two cores.
+pub(super) async fn start_proxy(machine: &Machine) -> Result<()> {
+    let start = format!(
+        "rm -f {API_SOCKET}; ../bin/kubectl --kubeconfig=admin.kubeconfig proxy --unix-socket={API_SOCKET} >logs/proxy.log 2>&1 &"
+    );
+    machine.on_each_node(&start).await?;
+    await_condition("the proxy answers", SOON, async || {
+        get(machine, "/version").await
+    })
+    .await?;
+    Ok(())
 }
 
 /// Adds empty volumes where few are left. A released volume is never used again.

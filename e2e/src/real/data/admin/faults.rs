@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{
     Administrator,
-    cluster::OWN_FOLLOWER,
+    cluster::{self, OWN_FOLLOWER},
     release::{Release, ready_pods},
     rules::FAILOVER_WITHIN,
 };
@@ -99,6 +99,7 @@ impl Administrator {
     async fn return_power(&mut self, member: &str) -> Result<()> {
         self.announce(&format!("{member} returns"));
         self.fleet.power_on(member).await?;
+        cluster::start_proxy(self.fleet.machine(member)?).await?;
         self.await_check(member).await
     }
 

@@ -236,8 +236,8 @@ impl Release {
         }
     }
 
-    /// Saves the objects of a failed release beside the logs, and deletes its namespaces, so that it leaves the processors to the others.
-    pub(super) async fn save_and_delete(&self, fleet: &RealFleet) {
+    /// Saves the objects of a failed release beside the logs.
+    pub(super) async fn save(&self, fleet: &RealFleet) {
         for machine in &fleet.machines {
             let (member, name) = (machine.name(), &self.name);
             let namespace = self.namespace_in(member);
@@ -246,6 +246,10 @@ impl Release {
             );
             _ = machine.shell(&save).await;
         }
+    }
+
+    /// Deletes the namespaces of a failed release, so that it leaves the processors to the others.
+    pub(super) async fn delete(&self, fleet: &RealFleet) {
         for machine in &fleet.machines {
             let (name, control) = (&self.name, self.control());
             let delete = format!(
