@@ -9,6 +9,7 @@
 pub(super) mod admission;
 mod database;
 mod departure;
+mod deployed;
 mod fences;
 mod records;
 mod restore;
@@ -116,7 +117,7 @@ fn observed_of(built: &Built<'_>) -> Observed {
             .map(|manifest| {
                 (
                     ObjectId::of(manifest, &namespace),
-                    takeover::version_of(manifest),
+                    deployed::version_of(manifest),
                 )
             })
             .collect(),

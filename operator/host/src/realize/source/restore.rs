@@ -18,7 +18,7 @@ use hanse_operator_member::cluster::CallError;
 use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::json;
 
-use super::{Pending, Sources, bind, fences::is_replaced, takeover::Deployed};
+use super::{Pending, Sources, bind, deployed::Deployed, fences::is_replaced};
 use crate::realize::{
     build::Built,
     objects::{Actor, claims::CLAIM, id::ObjectId, inventory::Observed},
