@@ -70,7 +70,7 @@ enum Bench {
     Rollout(rollout::Arguments),
     /// The downtime of protected applications beside a plain application. Needs root, containerd and postgresql-15.
     Harm(harm::Arguments),
-    /// Many Helm releases that are federated at once.
+    /// Many Helm releases that are federated at once. Needs root, containerd and busybox.
     Protect(protect::Arguments),
     /// A random administrator on small Helm releases. Needs root, containerd and busybox.
     Admin(admin::Arguments),

@@ -3,10 +3,11 @@
 //!
 //! In a round, each release takes a few [`steps`] at its own pace, and is judged by the [`rules`] after one or two of them. Most rounds
 //! end with one of the [`faults`]. A release that breaks a rule is reported with its commands, and a new release takes its place.
-//! [`cases`] has fixed sequences.
+//! [`cases`] has fixed sequences, and [`crowd`] times many releases.
 
 pub mod cases;
 mod cluster;
+pub mod crowd;
 mod faults;
 mod release;
 mod rules;

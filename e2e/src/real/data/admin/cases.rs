@@ -29,7 +29,7 @@ const GUEST: Shape = Shape {
     is_guest: true,
 };
 
-const OWN: Shape = Shape {
+pub(super) const OWN: Shape = Shape {
     is_guest: false,
     ..GUEST
 };

@@ -220,18 +220,29 @@ impl Release {
     }
 
     pub(super) async fn install(&mut self, fleet: &RealFleet) -> Result<()> {
-        let values = self.shape.first_values();
-        self.run_on_both(fleet, &self.helm_upgrade(values)).await?;
-        self.revisions = vec![values];
+        self.install_plain(fleet).await?;
+        self.repair_control(fleet).await?;
         self.federate(fleet).await
     }
 
-    async fn federate(&mut self, fleet: &RealFleet) -> Result<()> {
-        let name = self.name.clone();
+    /// Installs the application without its control, and waits until it runs.
+    pub(super) async fn install_plain(&mut self, fleet: &RealFleet) -> Result<()> {
+        self.revisions = vec![self.shape.first_values()];
+        let install = self.helm_upgrade(self.values()).replace("NS", &self.name);
+        self.run(fleet, self.source, &install).await?;
+        self.await_plain(fleet).await
+    }
+
+    async fn await_plain(&self, fleet: &RealFleet) -> Result<()> {
         await_condition("the plain release runs", FAILOVER_WITHIN, async || {
-            self.all_servers(fleet, self.source, &name).await
+            self.all_servers(fleet, self.source, &self.name).await
         })
         .await?;
+        Ok(())
+    }
+
+    pub(super) async fn federate(&mut self, fleet: &RealFleet) -> Result<()> {
+        let name = self.name.clone();
         let (mut flags, mut spec) = (String::new(), json!({}));
         if self.shape.is_fenced {
             flags += " --restart";
@@ -585,6 +596,7 @@ impl Release {
             self.run(fleet, self.follower(), &delete).await?;
         }
         self.check_departure(fleet).await?;
+        self.await_plain(fleet).await?;
         self.federate(fleet).await
     }
 
