@@ -41,8 +41,9 @@ pub(super) fn transition(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Fin
     );
     let message = format!(
         "Helm began revision {revision} in {member} at {since}, and {primary} runs the version before it on data that a hook may have \
-         migrated: upgrade again, after `kubectl hanse federate {name} -n {namespace} --take-over` in {primary}, or choose an earlier \
-         copy with `kubectl hanse copies {namespace}/{name}`",
+         migrated: upgrade again, after `kubectl hanse promote {namespace}/{name} {member}` or after \
+         `kubectl hanse federate {name} -n {namespace} --take-over` in {primary}, or choose an earlier copy \
+         with `kubectl hanse copies {namespace}/{name}`",
         name = key.name,
         namespace = key.namespace,
     );

@@ -264,11 +264,13 @@ pub(super) fn revision_of(record: &ObjectMeta) -> Option<u32> {
 }
 
 pub(super) fn is_pending(record: &ObjectMeta) -> bool {
-    let status = record
-        .labels
-        .as_ref()
-        .and_then(|labels| labels.get("status"));
-    status.is_some_and(|status| status.starts_with("pending-") || status == "uninstalling")
+    status_of(record)
+        .is_some_and(|status| status.starts_with("pending-") || status == "uninstalling")
+}
+
+/// Helm's status of the revision in a record.
+pub(super) fn status_of(record: &ObjectMeta) -> Option<&str> {
+    Some(record.labels.as_ref()?.get("status")?)
 }
 
 fn api_of(application: Application<'_>, resource: &ApiResource) -> Api<DynamicObject> {

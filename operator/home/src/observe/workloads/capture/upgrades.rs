@@ -8,6 +8,7 @@ use hanse_core::{
     id::WorkloadKey,
     level::Level,
     rollout::{Steering, Upgrade},
+    slice::OwnedWorkload,
     source::helm::COPIED_ANNOTATION,
     workload::Source,
 };
@@ -23,10 +24,19 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Observer,
-    read::{is_pending, newest_record, revision_of},
+    read::{is_pending, newest_record, revision_of, status_of},
 };
 
 const DECIDED_WITHIN: Duration = Duration::from_secs(5);
+
+/// Whether a hook of a revision with this status may migrate the primary's data. A held source starts no hook, but its upgrade or
+/// rollback has begun before the hold, because the hold denies them.
+fn may_migrate(status: &str, is_held: bool) -> bool {
+    match status {
+        "pending-install" => !is_held,
+        status => status.starts_with("pending-"),
+    }
+}
 
 impl Observer<'_> {
     /// Runs until it is dropped. Helm writes a pending record before it starts the first hook.
@@ -88,8 +98,14 @@ impl Observer<'_> {
         let Ok(record) = newest_record(&self.cluster.client, &key.0, source).await else {
             return false;
         };
+        let slice = self.uplink.slice().borrow().clone();
+        let is_held = slice.is_some_and(|slice| {
+            slice
+                .workload(&workload)
+                .is_some_and(OwnedWorkload::runs_outside_source)
+        });
         let revision = record
-            .filter(is_pending)
+            .filter(|record| status_of(record).is_some_and(|status| may_migrate(status, is_held)))
             .and_then(|record| revision_of(&record));
         match revision
             .filter(|revision| recorded.is_none_or(|upgrade| upgrade.revision != *revision))
