@@ -2,8 +2,6 @@
 //!
 //! An object that exists is written only if it has replaced the captured object or is older than that. So a restore undoes no upgrade.
 
-use std::sync::Arc;
-
 use hanse_core::{
     command::Command,
     id::{Epoch, WorkloadKey},
@@ -28,15 +26,22 @@ use crate::realize::{
 pub(super) struct Restore {
     asked: Epoch,
     source: Source,
-    watermark: Arc<Watermark>,
+    /// `None` between a restore or a take-over and the next capture.
+    watermark: Option<Watermark>,
     objects: Vec<Deployed>,
 }
 
 impl Restore {
     fn replaces(&self, kind: &str, found: &DynamicObject) -> bool {
+        let live = json!({"kind": kind, "metadata": found.metadata});
         self.watermark
-            .is_replaced_by(&json!({"kind": kind, "metadata": found.metadata}))
+            .as_ref()
+            .is_some_and(|it| it.is_replaced_by(&live))
     }
+}
+
+fn has_other_values(deployed: &Deployed, found: &DynamicObject) -> bool {
+    deployed.id.is("", "Secret") && found.data["data"] != deployed.object["data"]
 }
 
 impl Sources<'_> {
@@ -47,7 +52,7 @@ impl Sources<'_> {
         Some(Restore {
             asked: owned.restore()?,
             source: built.verified.spec().source.as_deref()?.clone(),
-            watermark: Arc::new(owned.watermark().cloned().unwrap_or_default()),
+            watermark: owned.watermark().cloned(),
             objects: self.as_deployed(built)?,
         })
     }
@@ -98,9 +103,7 @@ impl Sources<'_> {
                 Some(found) if !may_overwrite(key, restore, deployed, &found) => {}
                 Some(_) | None if !self.is_confined(key, deployed).await? => {}
                 found => {
-                    has_other_secrets |= found.is_some_and(|it| {
-                        id.is("", "Secret") && it.data["data"] != deployed.object["data"]
-                    });
+                    has_other_secrets |= found.is_some_and(|it| has_other_values(deployed, &it));
                     self.deploy(&restore.source, deployed).await?;
                     written.push(deployed);
                 }
@@ -153,7 +156,10 @@ fn may_overwrite(
     found: &DynamicObject,
 ) -> bool {
     let of_workload = found.labels().get(names::WORKLOAD_LABEL);
-    restore.replaces(&deployed.id.kind, found)
+    // Without a watermark, only its values show that a new install has replaced a Secret.
+    let is_outdated = restore.replaces(&deployed.id.kind, found)
+        || restore.watermark.is_none() && has_other_values(deployed, found);
+    is_outdated
         && deployed.id.kind != CLAIM
         && !deployed.is_shared
         && !found.annotations().contains_key(SHARED_ANNOTATION)
