@@ -103,6 +103,7 @@ const CASES: [(&str, Shape, &[Step]); 7] = [
         &[
             Step::Promote,
             Step::DeleteNamespace(Sequel::Restore),
+            Step::Reinstall,
             Step::TogglePin,
             Step::Promote,
         ],
@@ -115,6 +116,8 @@ const CASES: [(&str, Shape, &[Step]); 7] = [
             ..OWN
         },
         &[
+            Step::Reinstall,
+            Step::Reinstall,
             Step::Scale(3),
             Step::Scale(1),
             Step::TakeOver,

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::Value;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{
     cluster,
@@ -282,7 +282,10 @@ impl Release {
                 return Ok(());
             };
             self.remark(&last);
-            if let Err(error) = self.run(fleet, self.source, &command).await {
+            let ended = timeout(within, self.run(fleet, self.source, &command)).await;
+            if let Err(error) =
+                ended.with_context(|| format!("`{command}` has not ended: {last}"))?
+            {
                 self.remark(&format!("{error:#}").replace('\n', " "));
             }
             if command.ends_with(" --replicas=1") {
