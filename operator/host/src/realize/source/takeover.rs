@@ -25,6 +25,7 @@ use tokio::time::{sleep, timeout};
 use super::{
     Sources,
     deployed::{Deployed, version_of},
+    fences::name_of,
 };
 use crate::realize::{
     build::Built,
@@ -197,8 +198,8 @@ impl Sources<'_> {
             .await
     }
 
-    /// A follower's `StatefulSet` has one more claim template, and templates cannot change. So it is made anew, and adopts its claims.
-    /// It also adopts its pods, unless they lack a claim: its controller would try to add that claim forever, and neither scale nor roll.
+    /// A follower's `StatefulSet` has one more claim template, and templates cannot change. So it is made anew, and adopts its pods and
+    /// claims. Any other deletion than orphaning would take the claims along that it still owns.
     async fn replace_if_templates_differ(
         &self,
         id: &ObjectId,
@@ -211,18 +212,12 @@ impl Sources<'_> {
         } else {
             None
         };
-        let Some(found) = found else {
-            return Ok(());
-        };
-        let (present, wanted) = (claim_templates(&found.data), claim_templates(wanted));
-        if found.metadata.deletion_timestamp.is_none() && present == wanted {
+        if found.is_none_or(|found| {
+            found.metadata.deletion_timestamp.is_none()
+                && claim_templates(&found.data) == claim_templates(wanted)
+        }) {
             return Ok(());
         }
-        let deletion = if wanted.iter().all(|template| present.contains(template)) {
-            DeleteParams::orphan()
-        } else {
-            DeleteParams::background()
-        };
         let gone = async {
             while let Some(found) = objects.get(id, version).await? {
                 // With `whenDeleted: Delete`, its controller may own the claims again after the garbage collector has released them.
@@ -230,7 +225,7 @@ impl Sources<'_> {
                     && claims::retain(objects, id, version, &found).await?
                 {
                     let api = objects.api(id, version).await?;
-                    optional(api.delete(&id.name, &deletion)).await?;
+                    optional(api.delete(&id.name, &DeleteParams::orphan())).await?;
                 }
                 sleep(LOOK_AGAIN).await;
             }
@@ -239,6 +234,35 @@ impl Sources<'_> {
         timeout(RELEASED_WITHIN, gone)
             .await
             .map_err(|_| CallError::Unavailable(format!("{id} is still being deleted")))?
+    }
+
+    /// Deletes each pod of a `StatefulSet` that lacks the claim of a template. Its controller would try to add that claim forever, and
+    /// would neither scale nor roll.
+    async fn restart_pods_without_claims(
+        &self,
+        key: &WorkloadKey,
+        observed: &Observed,
+        set: &Value,
+    ) -> Result<(), CallError> {
+        let templates = claim_templates(set);
+        let Some(holder) = self.holder(key, observed).filter(|_| !templates.is_empty()) else {
+            return Ok(());
+        };
+        let prefix = format!("{}-", name_of(set));
+        for pod in holder.pods().await? {
+            let volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
+            let volumes: Vec<_> = volumes.map(|volume| &volume["name"]).collect();
+            if pod["metadata"]["generateName"] == prefix
+                && pod["metadata"]["deletionTimestamp"].is_null()
+                && !templates.iter().all(|name| volumes.contains(name))
+            {
+                holder
+                    .objects
+                    .delete_pod(&pod, Actor::of(holder.cluster))
+                    .await?;
+            }
+        }
+        Ok(())
     }
 
     /// Makes the objects of a former source the objects of an ordinary host. Returns the cause of a wait.
@@ -269,6 +293,8 @@ impl Sources<'_> {
                 .await?;
             if let Some(wanted) = built.objects.iter().find(|wanted| wanted.id == *id) {
                 self.replace_if_templates_differ(id, version, &wanted.object)
+                    .await?;
+                self.restart_pods_without_claims(key, observed, &wanted.object)
                     .await?;
             }
         }
