@@ -7,6 +7,7 @@ use hanse_core::{
     level::Level,
     reason::Reason,
     slice::{HostStanding, OwnedWorkload, Slice, Unprotected},
+    source::Uncaptured,
     workload::{Consistency, DataRules},
 };
 use hanse_crds::{
@@ -191,6 +192,14 @@ fn remedy_for_failure(
     member: &MemberName,
 ) -> Option<String> {
     if owned.lineage.as_ref()?.source == *member {
+        // An upgrade may take claims away on purpose, and the movers follow only after its capture.
+        let report = owned
+            .hosts
+            .get(member)
+            .and_then(|host| host.report.as_ref());
+        if let Some(Uncaptured::Upgrading(_)) = report.and_then(|it| it.uncaptured.as_deref()) {
+            return None;
+        }
         return Some(format!(
             "if it has lost its data, {}",
             remedies::promote_a_follower(key, owned)?
