@@ -285,8 +285,7 @@ impl Follower {
             orders::retention(&self.paths)?,
             older::seconds(SystemTime::now()),
         );
-        self.store
-            .update(|state| older::thin_out(&mut state.older, retention, now))
+        self.store.update(|state| state.thin_out(retention, now))
     }
 
     /// The older copies, the oldest first.

@@ -118,10 +118,11 @@ fn are_past_the_order(volumes: &Path) -> Result<bool> {
 /// store keeps their files.
 pub(crate) fn rewind(paths: &Paths, order: Rewind) -> Result<()> {
     let mut store = Store::open(&paths.store)?;
-    let state = store.state();
-    if state.rewound == Some(order.epoch) {
+    if store.state().rewound == Some(order.epoch) {
         return Ok(());
     }
+    store.update(|state| state.reinstate(order.as_of))?;
+    let state = store.state();
     if state.identity.is_none() && are_past_the_order(&paths.volumes)? {
         return store.update(|state| state.rewound = Some(order.epoch));
     }

@@ -71,11 +71,7 @@ impl Source {
             // several attempts has saved its last writes.
             state.older.extend(state.outgoing(state.files));
             if let Some(retention) = retention.filter(|_| state.good.is_some()) {
-                older::thin_out(
-                    &mut state.older,
-                    retention,
-                    older::seconds(SystemTime::now()),
-                );
+                state.thin_out(retention, older::seconds(SystemTime::now()));
             }
             state.dataset = Some(identity.position.dataset);
             state.identity = Some(identity.clone());

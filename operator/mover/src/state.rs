@@ -10,7 +10,7 @@ use crate::{
     disk,
     gaps::Gaps,
     identity::{Identity, Position},
-    older::{Listed, Older, Reason, seconds},
+    older::{Listed, Older, Reason, Withdrawn, seconds},
     problem::of_store,
 };
 
@@ -75,6 +75,9 @@ pub(crate) struct State {
     pub files: u64,
     /// The older copies, the oldest first.
     pub older: Vec<Older>,
+    /// The copies that have just left `older`, the oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub withdrawn: Vec<Withdrawn>,
     /// This mover's part of a round, from its validation until the round is complete or void.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub staged: Option<Staged>,

@@ -57,17 +57,17 @@ pub(crate) fn after_failure(store: &mut Store, cause: Option<Cause>) -> Result<(
     Ok(())
 }
 
-/// Removes the rest of the failed transfer, and the incomplete copy or one older copy that is not `needed`.
+/// Removes the rest of the failed transfer, and the withdrawn copies, the incomplete copy or one older copy that is not `needed`.
 /// The first prune leaves room to write the state.
 pub(crate) fn make_room(store: &mut Store, needed: Option<Id>) -> Result<()> {
     forget(store)?;
     prune(store, 0)?;
     let state = store.state();
-    if state.older.is_empty() && state.incomplete.is_none() {
+    if state.older.is_empty() && state.withdrawn.is_empty() && state.incomplete.is_none() {
         return Ok(());
     }
     store.update(|state| {
-        if state.incomplete.take().is_none() {
+        if std::mem::take(&mut state.withdrawn).is_empty() && state.incomplete.take().is_none() {
             older::give_way(&mut state.older, needed);
         }
     })?;
@@ -86,7 +86,7 @@ pub(crate) fn drop_damaged_copies(store: &mut Store, volumes: &Path) -> Result<(
         }
         !is_damaged
     });
-    store.update(|state| state.older = kept)?;
+    store.update(|state| (state.older, state.withdrawn) = (kept, Vec::new()))?;
     forget(store)
 }
 
@@ -117,7 +117,8 @@ fn rebuild_index(store: &Store) -> Result<()> {
         .map_err(of_rustic)
 }
 
-/// Removes every snapshot but the last good copy, the pending copy, the staged copy, the last incomplete copy and the older copies.
+/// Removes every snapshot but the last good copy, the pending copy, the staged copy, the last incomplete copy, and the older and
+/// withdrawn copies.
 fn forget(store: &Store) -> Result<()> {
     let state = store.state();
     for (id, _) in store.files.list(FileType::Snapshot)? {
@@ -127,6 +128,7 @@ fn forget(store: &Store) -> Result<()> {
             .flatten();
         if current.all(|copy| copy.snapshot != id)
             && state.older.iter().all(|copy| copy.snapshot != id)
+            && state.withdrawn.iter().all(|it| it.copy.snapshot != id)
         {
             store.files.remove(FileType::Snapshot, &id)?;
         }

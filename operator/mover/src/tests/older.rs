@@ -1,6 +1,6 @@
 //! Older copies, and the return to one of them.
 
-use std::fs;
+use std::{fs, time::SystemTime};
 
 use rustic_core::{FileType, Id};
 
@@ -109,6 +109,39 @@ fn the_copy_before_a_removal_is_kept_and_a_rewind_returns_to_it() {
         [other.read("file"), other.read("photos/a")],
         ["fourth", "a"]
     );
+}
+
+#[test]
+fn a_rewind_reaches_a_copy_that_has_just_left_the_list() {
+    let (primary, source, replica) = pair();
+    replica.order("keep", r#"{"last": 1}"#);
+    let mut follower = replica.follow(&source);
+    for content in ["chosen", "second"] {
+        primary.write("file", content);
+        follower.copy_once().unwrap();
+    }
+    number_copies(&replica);
+    let chosen = replica.store().state().listed()[0];
+    primary.write("file", "third");
+    let mut follower = replica.follow(&source);
+    follower.copy_once().unwrap();
+    assert!(!follower.older().contains(&chosen));
+
+    let mut later = replica.store().state();
+    later.thin_out(
+        Retention::default(),
+        older::seconds(SystemTime::now()) + 120,
+    );
+    assert_eq!(later.withdrawn, []);
+    rewind(
+        &replica.paths,
+        Rewind {
+            epoch: 7,
+            as_of: chosen.as_of,
+        },
+    )
+    .unwrap();
+    assert_eq!(replica.read("file"), "chosen");
 }
 
 #[test]
