@@ -87,6 +87,8 @@ const CASES: [(&str, Shape, &[Step]); 7] = [
         },
         &[
             Step::Promote,
+            Step::TakeOver,
+            Step::Promote,
             Step::Promote,
             Step::Leave { orphans: false },
             Step::Scale(1),

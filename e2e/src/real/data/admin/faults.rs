@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use rand::{RngExt as _, rngs::StdRng};
 use serde_json::Value;
 
@@ -76,12 +76,9 @@ impl Administrator {
     async fn lose_power(&mut self, member: &'static str) -> Result<()> {
         self.on_each(async |release, fleet| release.write(fleet).await)
             .await?;
-        let mut hit = Vec::new();
+        let hit = self.await_protection(member).await?;
         for release in &mut self.releases {
             release.may_overlap = !release.shape.is_fenced;
-            if release.primary(&self.fleet).await? == member {
-                hit.push(release.name.clone());
-            }
         }
         self.announce(&format!("{member} loses power"));
         let since_ms = now_ms()?;
@@ -94,6 +91,24 @@ impl Administrator {
             Ok(())
         })
         .await
+    }
+
+    /// Waits for a moment in which all releases are protected, because an application may be on its way back to its source. Returns the
+    /// releases that run in `member`.
+    async fn await_protection(&self, member: &str) -> Result<Vec<String>> {
+        let hit = await_condition("all releases are protected", SOON, async || {
+            let mut hit = Vec::new();
+            for release in &self.releases {
+                if let Some(lack) = release.lack_of_protection(&self.fleet).await? {
+                    bail!("{}: {lack}", release.name);
+                }
+                if release.primary(&self.fleet).await? == member {
+                    hit.push(release.name.clone());
+                }
+            }
+            Ok(hit)
+        });
+        hit.await.context("Truth")
     }
 
     async fn return_power(&mut self, member: &str) -> Result<()> {

@@ -232,7 +232,7 @@ impl Release {
     }
 
     /// The message that keeps the present version from being ready and protected.
-    async fn lack_of_protection(&self, fleet: &RealFleet) -> Result<Option<String>> {
+    pub(super) async fn lack_of_protection(&self, fleet: &RealFleet) -> Result<Option<String>> {
         let workload = self.workload(fleet).await?;
         let mut faults = ["Protected", "Ready"].into_iter();
         if let Some(condition) = faults.find_map(|kind| false_condition(&workload, kind)) {

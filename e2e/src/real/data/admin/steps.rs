@@ -562,9 +562,17 @@ impl Release {
             return Ok(());
         };
         let rewind = format!("kubectl hanse rewind {0}/{0} --to {time} --yes", self.name);
-        self.give_up_after(time.parse::<Timestamp>()?.as_millisecond().try_into()?);
-        let rewound = self.run(fleet, self.source, &rewind).await;
-        rewound.map(drop).context("Service")
+        match self.run(fleet, self.source, &rewind).await {
+            // The oldest copy leaves the list with each new copy.
+            Err(error) if format!("{error:#}").contains("nothing was changed") => {
+                self.remark(&format!("no rewind: {error:#}").replace('\n', " "));
+            }
+            rewound => {
+                rewound.context("Service")?;
+                self.give_up_after(time.parse::<Timestamp>()?.as_millisecond().try_into()?);
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn take_over(&mut self, fleet: &RealFleet) -> Result<()> {
