@@ -495,8 +495,9 @@ impl Release {
             .await?;
         self.revisions = vec![self.values()];
         if !self.shape.has_data() {
+            // Without data, the new password is welcome. The pods in another member read it with the next version.
             self.password = None;
-            return Ok(());
+            return self.upgrade(fleet).await;
         }
         self.await_warning(fleet).await?;
         self.check_copy(fleet, &copy).await
