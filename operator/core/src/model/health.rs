@@ -30,7 +30,9 @@ pub use kinds::is_starting_job;
 pub use pods::{has_failing_container, labels_of_pods, pods_say, runs_any};
 pub use rules::Rules;
 pub use startup::{Startup, waive_progress_deadline};
-pub use stuck::{has_outdated_pods, is_stuck_for_long, stuck_in_database, stuck_in_set};
+pub use stuck::{
+    cannot_stop, has_outdated_pods, is_stuck_for_long, stuck_in_database, stuck_in_set,
+};
 
 /// The longest message of a report, in characters; the CRD states the same bound.
 pub const MAX_MESSAGE_CHARACTERS: usize = 1_024;

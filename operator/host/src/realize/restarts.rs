@@ -1,9 +1,9 @@
-//! Deletes single pods, so that their controllers make them again: a pod that is stuck on an old template, and a pod that the owner names.
+//! Deletes single pods, so that their controllers make them again: a pod for which its controller waits forever, and a pod that the owner names.
 
 use hanse_core::{
     health::{
-        Health, has_outdated_pods, is_stuck_for_long, labels_of_pods, stuck_in_database,
-        stuck_in_set,
+        Health, cannot_stop, has_outdated_pods, is_stuck_for_long, labels_of_pods,
+        stuck_in_database, stuck_in_set,
     },
     id::WorkloadKey,
     slice::AssignedPlacement,
@@ -45,7 +45,7 @@ impl Restarts<'_> {
             };
             let is_set = id.kind == "StatefulSet";
             let may_be_stuck = if is_set {
-                has_outdated_pods(&object)
+                has_outdated_pods(&object) || cannot_stop(&object)
             } else {
                 self.stores.workloads.rules(key).assess(&object) != Health::Ready
             };
@@ -54,7 +54,7 @@ impl Restarts<'_> {
             }
             due = Next::After(WATCH_FAILED);
             if let Err(error) = self.replace_one(id, &object, is_set).await {
-                warn!(workload = %key, object = %id, %error, "cannot replace a pod that is stuck on an old template");
+                warn!(workload = %key, object = %id, %error, "cannot delete a stuck pod");
             }
         }
         due
@@ -82,7 +82,10 @@ impl Restarts<'_> {
                 .filter(|pod| is_stuck_for_long(pod, now))
         };
         match stuck {
-            Some(pod) => self.delete(pod, "it is stuck on an old template").await,
+            Some(pod) => {
+                self.delete(pod, "its controller waits for it in vain")
+                    .await
+            }
             None => Ok(()),
         }
     }
@@ -120,10 +123,7 @@ impl Restarts<'_> {
     }
 
     async fn delete(&self, pod: &Value, why: &str) -> Result<(), CallError> {
-        let actor = match self.stores.cluster.isolation.workload_role {
-            Some(_) => Actor::Applier,
-            None => Actor::Operator,
-        };
+        let actor = Actor::of(self.stores.cluster);
         self.stores.objects.delete_pod(pod, actor).await?;
         let field = |name: &str| pod["metadata"][name].as_str();
         info!(

@@ -1,5 +1,5 @@
-//! Pods that are stuck on a template which their object no longer has. Their controller waits for them to become ready before it replaces
-//! them, so the edit that would mend them never arrives.
+//! Pods that are stuck on a template which their object no longer has, or in an object that is to stop. Their controller waits for them to
+//! become ready before it replaces or deletes them, so the edit that would mend them never arrives.
 
 use cronexpr::jiff::Timestamp;
 use serde_json::Value;
@@ -26,9 +26,27 @@ pub fn has_outdated_pods(set: &Value) -> bool {
         && count("/status/updatedReplicas") < count("/status/replicas")
 }
 
+/// Whether a `StatefulSet` cannot reach its zero replicas. In order, its controller deletes an unready pod only if no lower ordinal is
+/// unready, and after a power loss, all pods wait behind their fences.
+#[doc(hidden)]
+#[must_use]
+pub fn cannot_stop(set: &Value) -> bool {
+    let count = |pointer| number(set, pointer).unwrap_or(0);
+    number(set, "/spec/replicas") == Some(0)
+        && text(set, "/spec/podManagementPolicy") != "Parallel"
+        && count("/status/observedGeneration") == count("/metadata/generation")
+        && count("/status/replicas") > count("/status/readyReplicas") + 1
+}
+
 /// The next pod of a `StatefulSet` to delete. `now` is in seconds since 1970.
 #[must_use]
 pub fn stuck_in_set<'a>(set: &Value, pods: &'a [Value], now: i64) -> Option<&'a Value> {
+    if cannot_stop(set) {
+        let unready = pods
+            .iter()
+            .filter(|pod| is_controlled_by(pod, set) && is_unready(pod));
+        return unready.max_by_key(|pod| ordinal(pod));
+    }
     let is_at = |pod: &Value, revision: &str| {
         pod["metadata"]["labels"]["controller-revision-hash"] == set["status"][revision]
     };
@@ -51,10 +69,6 @@ pub fn stuck_in_set<'a>(set: &Value, pods: &'a [Value], now: i64) -> Option<&'a 
         let partition = number(set, "/spec/updateStrategy/rollingUpdate/partition");
         number(set, "/spec/ordinals/start").unwrap_or(0)
             + partition.unwrap_or_else(|| others.count() as u64)
-    };
-    let ordinal = |pod: &Value| {
-        let (_, ordinal) = text(pod, "/metadata/name").rsplit_once('-')?;
-        ordinal.parse::<u64>().ok()
     };
     let is_due = |pod: &&Value| {
         let unready =
@@ -104,6 +118,11 @@ pub fn is_stuck_for_long(pod: &Value, now: i64) -> bool {
     since.is_none_or(|since| {
         now - since >= UNREADY_SECONDS || Some(since) <= seconds(pod, "/status/startTime")
     })
+}
+
+fn ordinal(pod: &Value) -> Option<u64> {
+    let (_, ordinal) = text(pod, "/metadata/name").rsplit_once('-')?;
+    ordinal.parse().ok()
 }
 
 fn is_controlled_by(pod: &Value, object: &Value) -> bool {
@@ -195,6 +214,21 @@ mod tests {
         let mut terminating = pods("ready", "CrashLoopBackOff");
         terminating[0]["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:02:00Z");
         assert_eq!(stuck(&terminating, 700), None);
+    }
+
+    #[test]
+    fn a_set_without_replicas_loses_its_last_pod_if_its_controller_would_wait_forever() {
+        let stuck = |replicas: u32, ready: u32, first| {
+            let set = json!({
+                "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"uid": "1"}, "spec": {"replicas": replicas},
+                "status": {"replicas": 2, "readyReplicas": ready, "updatedReplicas": 2, "updateRevision": "new"},
+            });
+            let pods = [pod("db-0", "new", first), pod("db-1", "new", "starting")];
+            stuck_in_set(&set, &pods, 101).map(|pod| text(pod, "/metadata/name").to_owned())
+        };
+        assert_eq!(stuck(0, 0, "starting").unwrap(), "db-1");
+        assert_eq!(stuck(0, 1, "ready"), None);
+        assert_eq!(stuck(2, 0, "starting"), None);
     }
 
     #[test]
