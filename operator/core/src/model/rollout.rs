@@ -198,7 +198,10 @@ pub enum Steering {
     Restore,
     /// Records that the source has made these objects, as the entry `asked` has ordered.
     #[doc(hidden)]
-    ConfirmRestore { asked: Epoch },
+    ConfirmRestore {
+        asked: Epoch,
+        watermark: Box<Watermark>,
+    },
     /// The source of a deleted workload still has the application and its data, so no member needs to keep a copy. `removal` is the epoch
     /// of the source's own removal.
     #[doc(hidden)]

@@ -148,6 +148,14 @@ impl Watermark {
         (self.helm.is_some() && self.helm == earlier.helm).then_some(gone)
     }
 
+    /// Whether the Secret of this name was created anew since the `earlier` watermark.
+    #[must_use]
+    pub fn has_recreated_secret(&self, name: &str, earlier: &Self) -> bool {
+        let title = format!("Secret '{name}'");
+        let marks = self.objects.get(&title).zip(earlier.objects.get(&title));
+        marks.is_some_and(|(now, before)| now.created != before.created)
+    }
+
     /// Whether both are about the same objects and the same revision of Helm, so that only their counters may differ.
     #[must_use]
     pub fn has_objects_of(&self, other: &Self) -> bool {

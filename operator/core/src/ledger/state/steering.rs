@@ -99,10 +99,15 @@ impl State {
                 self.check_restore(&row)?;
                 row.records.get_or_insert_default().restore = Some(now);
             }
-            Steering::ConfirmRestore { asked } => {
+            Steering::ConfirmRestore { asked, watermark } => {
+                watermark.check().map_err(Rejection::invalid)?;
                 let records = row.records.get_or_insert_default();
-                if records.restore == Some(asked) {
-                    (records.restore, records.watermark) = (None, None);
+                if records
+                    .restore
+                    .take_if(|restore| *restore == asked)
+                    .is_some()
+                {
+                    records.watermark = Some(watermark.into());
                 }
             }
             Steering::ReleaseCopies { .. } => {}

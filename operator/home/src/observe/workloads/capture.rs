@@ -312,10 +312,13 @@ impl Observer<'_> {
     async fn check_secrets(
         &self,
         key: &ObjectKey,
-        object: &FederatedWorkload,
-        capture: &Capture,
+        candidate: &Candidate<'_>,
     ) -> Result<(), Obstacle> {
-        let mut recorded = recorded_secrets(object);
+        let (object, capture) = (candidate.object, candidate.capture);
+        let (mut recorded, accept) = match candidate.secrets_recreated_unrecorded() {
+            Some(secrets) => (secrets, format!("{CAPTURE_ANNOTATION}=true")),
+            None => (recorded_secrets(object), format!("{SECRETS_ANNOTATION}-")),
+        };
         while let Some(name) = capture.recreated_secret(&recorded) {
             let stored = self.stored_manifests(key).await;
             let stored = stored.ok_or_else(|| {
@@ -326,7 +329,7 @@ impl Observer<'_> {
                 return Err(Obstacle::new(&format!(
                     "Secret '{name}' was created anew with other values, and the copied data may need the former values, which the other \
                      hosts still have: get them back with {}, or accept the new values in the source with \
-                     `kubectl -n {namespace} annotate fwl {workload} {SECRETS_ANNOTATION}-`",
+                     `kubectl -n {namespace} annotate fwl {workload} {accept}`",
                     restore_command(object)
                 )));
             }
@@ -404,19 +407,19 @@ impl Observer<'_> {
                 .capture(is_single)
                 .map_err(|cause| Obstacle::new(&cause))?
         };
-        self.check_secrets(key, object, &capture).await?;
+        let candidate = Candidate {
+            object,
+            selection: &selection,
+            capture: &capture,
+            watermark: &surroundings.watermark,
+            earlier: owned.and_then(OwnedWorkload::watermark),
+            is_held,
+            editor: owned
+                .map(|owned| &owned.home)
+                .filter(|home| **home != source.member),
+        };
+        self.check_secrets(key, &candidate).await?;
         if !object.annotations().contains_key(CAPTURE_ANNOTATION) {
-            let candidate = Candidate {
-                object,
-                selection: &selection,
-                capture: &capture,
-                watermark: &surroundings.watermark,
-                earlier: owned.and_then(OwnedWorkload::watermark),
-                is_held,
-                editor: owned
-                    .map(|owned| &owned.home)
-                    .filter(|home| **home != source.member),
-            };
             candidate.check()?;
         }
         if let Some(unready) = selection.unready().filter(|_| !is_held) {

@@ -26,7 +26,7 @@ use crate::realize::{
 pub(super) struct Restore {
     asked: Epoch,
     source: Source,
-    /// `None` between a restore or a take-over and the next capture.
+    /// `None` between a take-over and the next capture.
     watermark: Option<Watermark>,
     objects: Vec<Deployed>,
 }
@@ -124,6 +124,7 @@ impl Sources<'_> {
         if wait.is_none() {
             let request = Steering::ConfirmRestore {
                 asked: restore.asked,
+                watermark: Box::new(self.watermark_after(restore).await?),
             };
             let workload = key.clone();
             stores
@@ -132,6 +133,16 @@ impl Sources<'_> {
                 .await;
         }
         Ok(wait)
+    }
+
+    /// The age of the restored objects, by which the next capture or restore knows an object that has replaced them.
+    async fn watermark_after(&self, restore: &Restore) -> Result<Watermark, CallError> {
+        let mut live = Vec::new();
+        for Deployed { id, version, .. } in &restore.objects {
+            let found = self.stores.objects.get(id, version).await?;
+            live.extend(found.map(|found| json!({"kind": id.kind, "metadata": found.metadata})));
+        }
+        Ok(Watermark::new(&restore.source, None, &live))
     }
 
     /// Whether the object stays within the workload's namespace. Kubernetes itself makes the token of a `ServiceAccount`.

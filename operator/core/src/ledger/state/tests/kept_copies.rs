@@ -120,7 +120,13 @@ fn a_restore_brings_the_workload_back_with_its_keeper_as_a_follower() {
             .restore()
     };
     assert_eq!(pending(&ledger), Some(asked));
-    accepted(ledger.ask(SOURCE, &steer(Steering::ConfirmRestore { asked })));
+    accepted(ledger.ask(
+        SOURCE,
+        &steer(Steering::ConfirmRestore {
+            asked,
+            watermark: Box::default(),
+        }),
+    ));
     assert_eq!(pending(&ledger), None);
 }
 

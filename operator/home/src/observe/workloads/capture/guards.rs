@@ -1,5 +1,7 @@
 //! The guards that keep a mistake in the source from the other members. Each stops the captures until a person undoes or confirms it.
 
+use std::collections::BTreeMap;
+
 use hanse_core::{
     id::MemberName,
     source::{Capture, Selection},
@@ -9,7 +11,7 @@ use hanse_crds::FederatedWorkload;
 use kube::ResourceExt as _;
 use serde_json::Value;
 
-use super::{CAPTURE_ANNOTATION, CAPTURED_ANNOTATION, hash_of, read::Obstacle};
+use super::{CAPTURE_ANNOTATION, CAPTURED_ANNOTATION, SECRETS_ANNOTATION, hash_of, read::Obstacle};
 
 /// A capture, with the facts that tell whether it is meant.
 pub(super) struct Candidate<'a> {
@@ -85,6 +87,25 @@ impl Candidate<'_> {
             return Ok(());
         };
         Err(Obstacle::new(&cause))
+    }
+
+    /// For a workload with data that was made again from the ledger, and so lacks its record of the Secrets' UIDs: a record in which each
+    /// Secret that is newer than the ledger's watermark has an unknown UID.
+    pub(super) fn secrets_recreated_unrecorded(&self) -> Option<BTreeMap<String, String>> {
+        let annotations = self.object.annotations();
+        let is_unrecorded = [SECRETS_ANNOTATION, CAPTURED_ANNOTATION, CAPTURE_ANNOTATION]
+            .iter()
+            .all(|name| !annotations.contains_key(*name));
+        let earlier = self
+            .earlier
+            .filter(|_| is_unrecorded && self.object.spec.data.is_some())?;
+        let names = self.capture.secret_uids.keys();
+        let recreated = names.filter(|name| self.watermark.has_recreated_secret(name, earlier));
+        Some(
+            recreated
+                .map(|name| (name.clone(), String::new()))
+                .collect(),
+        )
     }
 
     /// Whether the source has not changed since the last capture.
