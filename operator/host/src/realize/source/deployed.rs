@@ -2,6 +2,7 @@
 
 use hanse_core::{
     source::SHARED_ANNOTATION,
+    watermark::Watermark,
     workload::{Manifest, Source},
 };
 use hanse_crds::names;
@@ -139,6 +140,20 @@ impl Sources<'_> {
             }
             written => written.map(drop),
         }
+    }
+
+    /// The age of the deployed objects, by which the next capture or restore knows an object that has replaced them.
+    pub(super) async fn watermark_of(
+        &self,
+        source: &Source,
+        objects: &[Deployed],
+    ) -> Result<Box<Watermark>, CallError> {
+        let mut live = Vec::new();
+        for Deployed { id, version, .. } in objects {
+            let found = self.stores.objects.get(id, version).await?;
+            live.extend(found.map(|found| json!({"kind": id.kind, "metadata": found.metadata})));
+        }
+        Ok(Box::new(Watermark::new(source, None, &live)))
     }
 
     /// Makes a custom object the owner of its Secret, because its controller may refuse any other Secret of that name.

@@ -26,7 +26,7 @@ use crate::realize::{
 pub(super) struct Restore {
     asked: Epoch,
     source: Source,
-    /// `None` between a take-over and the next capture.
+    /// `None` just after the first capture.
     watermark: Option<Watermark>,
     objects: Vec<Deployed>,
 }
@@ -124,7 +124,7 @@ impl Sources<'_> {
         if wait.is_none() {
             let request = Steering::ConfirmRestore {
                 asked: restore.asked,
-                watermark: Box::new(self.watermark_after(restore).await?),
+                watermark: self.watermark_of(&restore.source, &restore.objects).await?,
             };
             let workload = key.clone();
             stores
@@ -133,16 +133,6 @@ impl Sources<'_> {
                 .await;
         }
         Ok(wait)
-    }
-
-    /// The age of the restored objects, by which the next capture or restore knows an object that has replaced them.
-    async fn watermark_after(&self, restore: &Restore) -> Result<Watermark, CallError> {
-        let mut live = Vec::new();
-        for Deployed { id, version, .. } in &restore.objects {
-            let found = self.stores.objects.get(id, version).await?;
-            live.extend(found.map(|found| json!({"kind": id.kind, "metadata": found.metadata})));
-        }
-        Ok(Watermark::new(&restore.source, None, &live))
     }
 
     /// Whether the object stays within the workload's namespace. Kubernetes itself makes the token of a `ServiceAccount`.

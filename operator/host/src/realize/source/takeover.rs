@@ -8,6 +8,7 @@ use hanse_core::{
     command::Command,
     data::DatabaseSetup,
     id::{Epoch, WorkloadKey},
+    level::Level,
     rollout::Steering,
     source::helm::{OF_HANSE, OF_HELM},
     statement::Statement,
@@ -164,15 +165,25 @@ impl Sources<'_> {
             .retain(|id, _| handover.ids().all(|handed| handed != *id));
         inventory.fence_trial = Some(FenceTrial::Passed);
         self.stores.inventories.store(key, inventory).await?;
-        let request = Steering::ConfirmTakeover {
-            takeovers: handover.source.takeovers,
+        let ledger = self.stores.ledger;
+        let steer = |request| Command::Steer {
+            workload: key.clone(),
+            request,
         };
-        self.stores
-            .ledger
-            .confirm(Command::Steer {
-                workload: key.clone(),
-                request,
-            })
+        if ledger
+            .slice()
+            .is_some_and(|slice| slice.federation.level >= Level::KEPT_COPIES)
+        {
+            let watermark = self
+                .watermark_of(&handover.source, &handover.objects)
+                .await?;
+            ledger
+                .confirm(steer(Steering::NoteCapture { watermark }))
+                .await;
+        }
+        let takeovers = handover.source.takeovers;
+        ledger
+            .confirm(steer(Steering::ConfirmTakeover { takeovers }))
             .await;
         Ok(())
     }
