@@ -169,8 +169,15 @@ pub(super) fn accept_loss(status: &FederatedWorkloadStatus) -> Result<Plan, Stri
             "it does not wait for a loss to be accepted: see its condition Placed".to_owned(),
         );
     }
+    // A primary that runs is not stopped for a follower that lacks something, such as its claim.
+    let is_unready = |member: &str| {
+        let mut standbys = status.standbys.iter();
+        is_primary_ready(status, data)
+            && standbys.any(|row| row.member == member && row.state != PlacementState::Ready)
+    };
     let can_start = |copy: &&CopyStatus| {
         matches!(copy.state, CopyState::Current | CopyState::Behind)
+            && !is_unready(&copy.member)
             && status.excluded.iter().all(|row| row.member != copy.member)
     };
     let copies = data.copies.iter().filter(can_start);

@@ -151,6 +151,10 @@ fn rewind_chooses_the_newest_copy_of_that_time_in_a_member_that_can_start() {
     );
     assert!(chosen(&status, 6).contains("b starts with its copy of 2026-01-01T06:00:00Z"));
     assert!(chosen(&status, 2).contains("see `kubectl hanse copies WORKLOAD`"));
+    let mut unready = status.clone();
+    unready.standbys =
+        serde_json::from_value(json!([{"member": "c", "state": "Applied"}])).unwrap();
+    assert!(chosen(&unready, 7).contains("b starts with its copy of 2026-01-01T03:00:00Z"));
     status.excluded = vec![testing::exclusion("c", "Cordoned", "it is cordoned")];
     assert!(chosen(&status, 7).contains("b starts with its copy of 2026-01-01T03:00:00Z"));
 

@@ -403,8 +403,11 @@ impl Release {
         })
         .await?;
         self.repair_control(fleet).await?;
-        if is_primary {
+        // A held `StatefulSet` makes its claim again, and the follower's mover fills that claim.
+        if is_primary || !self.shape.is_stateful_set() {
             self.await_warning(fleet).await?;
+        }
+        if is_primary {
             let pods = ready_pods(fleet, self.source, &self.name).await?;
             let has_started = |pod: &String| self.shape.claim_of(pod) == claim;
             ensure!(
