@@ -20,6 +20,9 @@ const PASSES_WITHIN: Duration = Duration::from_mins(1);
 /// The pause after a failed trial. A trial pod that stayed would confuse the application's disruption budget.
 const TRY_AGAIN: Duration = Duration::from_mins(2);
 
+/// The pause after a node has rejected a trial pod.
+const ASK_NODE_AGAIN: Duration = Duration::from_secs(15);
+
 const UNREACHED: &str = "the fence of a trial pod did not start or reached no operator, so its pods run on without fences: let them reach \
     port 7444 of Hanse's operators past each NetworkPolicy and mesh, or run `kubectl hanse federate` without --restart";
 
@@ -35,6 +38,18 @@ fn has_passed(pod: &Value) -> bool {
                 && (it["state"]["running"].is_object()
                     || it["state"]["terminated"]["startedAt"].is_string())
         })
+}
+
+/// Why a kubelet has rejected the pod, for example because its node is full. Only then does the pod itself have a reason.
+fn rejection(pod: &Value) -> Option<String> {
+    let status = &pod["status"];
+    let reason = status["reason"]
+        .as_str()
+        .filter(|_| status["phase"] == "Failed")?;
+    let message = status["message"].as_str().unwrap_or_default();
+    Some(format!(
+        "a node has rejected a trial pod, so its pods run on without fences: make room for a fence beside them; {reason}: {message}"
+    ))
 }
 
 fn age_in_seconds(pod: &Value, now: i64) -> i64 {
@@ -71,7 +86,14 @@ impl Sources<'_> {
         }
         let (trials, mut is_waiting) = (self.trial_pods(key, holder.namespace).await?, false);
         for pod in wanted {
-            match trials.iter().find(|trial| name_of(trial) == name_of(pod)) {
+            let trial = trials.iter().find(|trial| name_of(trial) == name_of(pod));
+            if let Some((trial, cause)) = trial.zip(trial.and_then(rejection)) {
+                if age_in_seconds(trial, now) > ASK_NODE_AGAIN.as_secs().cast_signed() {
+                    self.end_trial(key, holder.namespace).await?;
+                }
+                return Ok(Some(cause));
+            }
+            match trial {
                 Some(trial) if has_passed(trial) => continue,
                 Some(trial)
                     if age_in_seconds(trial, now) > PASSES_WITHIN.as_secs().cast_signed() =>
@@ -147,4 +169,21 @@ async fn start(holder: &Holder<'_>, pod: &Value) -> Result<(), CallError> {
         Actor::of(holder.cluster),
     );
     written.await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_node_is_not_reported_as_a_network_fault() {
+        let full = json!({"status": {"phase": "Failed", "reason": "OutOfcpu", "message": "Node didn't have enough resource: cpu"}});
+        assert!(
+            rejection(&full)
+                .unwrap()
+                .ends_with("OutOfcpu: Node didn't have enough resource: cpu")
+        );
+        assert_eq!(rejection(&json!({"status": {"phase": "Failed"}})), None);
+        assert_eq!(rejection(&json!({"status": {"phase": "Pending"}})), None);
+    }
 }
