@@ -1,4 +1,4 @@
-//! The time until a Helm release with a claim and fences is `Protected`, alone and among many releases that are federated at once.
+//! The time until a Helm release with a claim is `Protected`, alone and among many releases that are federated at once.
 
 use std::time::Duration;
 
@@ -6,10 +6,16 @@ use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
 use tokio::time::Instant;
 
-use super::{cases::OWN, cluster, release::Release};
+use super::{cases::OWN, cluster, release::Release, shape::Shape};
 use crate::{
     condition::{SOON, await_condition},
     real::RealFleet,
+};
+
+/// With fences, each mover requests a tenth of a core, and twenty movers would not fit into a node with two cores.
+const UNFENCED: Shape = Shape {
+    is_fenced: false,
+    ..OWN
 };
 
 /// Returns the time of one release, and the time of the last of `count` releases.
@@ -17,7 +23,7 @@ pub async fn protect(count: usize) -> Result<(Duration, Duration)> {
     let fleet = Box::pin(cluster::start(None)).await?;
     cluster::provide_volumes(&fleet).await?;
     let mut releases: Vec<_> = (0..=count)
-        .map(|number| Release::new(format!("team-{number}"), OWN, 0))
+        .map(|number| Release::new(format!("team-{number}"), UNFENCED, 0))
         .collect();
     try_join_all(releases.iter_mut().map(|it| it.install_plain(&fleet))).await?;
     let (first, others) = releases.split_at_mut(1);
