@@ -35,6 +35,7 @@ const MAX_PLACEMENT_MESSAGE: usize = 1_024;
 const MAX_EXCLUSION_MESSAGE: usize = 512;
 
 /// The inputs of the status.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Question<'a> {
     pub(super) slice: &'a Slice,
     pub(super) key: &'a WorkloadKey,
