@@ -169,15 +169,8 @@ pub(super) fn accept_loss(status: &FederatedWorkloadStatus) -> Result<Plan, Stri
             "it does not wait for a loss to be accepted: see its condition Placed".to_owned(),
         );
     }
-    // A primary that runs is not stopped for a follower that lacks something, such as its claim.
-    let is_unready = |member: &str| {
-        let mut standbys = status.standbys.iter();
-        is_primary_ready(status, data)
-            && standbys.any(|row| row.member == member && row.state != PlacementState::Ready)
-    };
     let can_start = |copy: &&CopyStatus| {
         matches!(copy.state, CopyState::Current | CopyState::Behind)
-            && !is_unready(&copy.member)
             && status.excluded.iter().all(|row| row.member != copy.member)
     };
     let copies = data.copies.iter().filter(can_start);
@@ -225,8 +218,15 @@ fn replacement(data: &DataStatus, copy: Option<&CopyStatus>) -> Result<Plan, Str
 /// another history, so only its exact time chooses it.
 pub(super) fn rewind(status: &FederatedWorkloadStatus, time: Timestamp) -> Result<Plan, String> {
     let data = data(status)?;
+    // A primary that runs is not stopped for a follower that lacks something, such as its claim.
+    let is_unready = |member: &str| {
+        let mut standbys = status.standbys.iter();
+        is_primary_ready(status, data)
+            && standbys.any(|row| row.member == member && row.state != PlacementState::Ready)
+    };
     let can_start = |copy: &&CopyStatus| {
         matches!(copy.state, CopyState::Current | CopyState::Behind)
+            && !is_unready(&copy.member)
             && status.excluded.iter().all(|row| row.member != copy.member)
     };
     let followers = data.copies.iter().filter(can_start);
