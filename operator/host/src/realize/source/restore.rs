@@ -1,6 +1,7 @@
 //! Makes the missing objects of a source again from the last capture, once its owner asks for that.
 //!
 //! An object that exists is written only if it has replaced the captured object or is older than that. So a restore undoes no upgrade.
+//! Without a watermark, a Secret with other values counts as replaced.
 
 use hanse_core::{
     command::Command,
