@@ -5,19 +5,13 @@ use std::time::{Duration, SystemTime};
 use rustic_core::Id;
 use serde::{Deserialize, Serialize};
 
-use crate::{gaps::Gaps, state::State};
+use crate::gaps::Gaps;
 
 /// The copies that are kept for each reason other than the schedule.
 const MAX_PINNED: usize = 3;
 
 /// The time for which a copy from before a removal is kept. Data that a user has deleted must go in the end.
 const REMOVAL_KEPT_FOR: Duration = Duration::from_hours(24 * 7);
-
-/// How long a copy stays in the store after it has left the list. A user may have chosen it for a rewind whose order is on its way.
-const WITHDRAWN_FOR: Duration = Duration::from_mins(2);
-
-/// The most copies that stay in that way.
-const MAX_WITHDRAWN: usize = 32;
 
 const HOUR: u64 = 3_600;
 
@@ -63,35 +57,6 @@ pub(crate) struct Withdrawn {
     pub copy: Older,
     /// When it left the list, in seconds since 1970.
     pub since: u64,
-}
-
-impl State {
-    /// Applies the rules just after a copy has joined the older copies. That copy was never listed, so it can go at once.
-    pub(crate) fn thin_out(&mut self, retention: Retention, now: u64) {
-        let mut listed = self.older.clone();
-        listed.pop();
-        thin_out(&mut self.older, retention, now);
-        let dropped = listed.into_iter().filter(|copy| !self.older.contains(copy));
-        self.withdrawn
-            .extend(dropped.map(|copy| Withdrawn { copy, since: now }));
-        self.withdrawn
-            .retain(|it| now.abs_diff(it.since) < WITHDRAWN_FOR.as_secs());
-        self.withdrawn
-            .drain(..self.withdrawn.len().saturating_sub(MAX_WITHDRAWN));
-    }
-
-    /// Lists the withdrawn copies of this time again.
-    pub(crate) fn reinstate(&mut self, as_of: u64) {
-        for Withdrawn { copy, .. } in self
-            .withdrawn
-            .extract_if(.., |it| it.copy.listed.as_of == as_of)
-        {
-            let place = self
-                .older
-                .partition_point(|older| older.listed.as_of < as_of);
-            self.older.insert(place, copy);
-        }
-    }
 }
 
 pub(crate) fn seconds(time: SystemTime) -> u64 {

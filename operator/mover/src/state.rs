@@ -1,6 +1,10 @@
 //! The state of a store. It is one file, so that each transition is one atomic write.
 
-use std::{fs, io, path::Path, time::SystemTime};
+use std::{
+    fs, io,
+    path::Path,
+    time::{Duration, SystemTime},
+};
 
 use anyhow::{Context, Result};
 use rustic_core::Id;
@@ -10,12 +14,18 @@ use crate::{
     disk,
     gaps::Gaps,
     identity::{Identity, Position},
-    older::{Listed, Older, Reason, Withdrawn, seconds},
+    older::{self, Listed, Older, Reason, Retention, Withdrawn, seconds},
     problem::of_store,
 };
 
 const FILE: &str = "state.json";
 const DRAFT: &str = "state.json.new";
+
+/// How long a copy stays in the store after it has left the list. A user may have chosen it for a rewind whose order is on its way.
+const WITHDRAWN_FOR: Duration = Duration::from_mins(2);
+
+/// The most copies that stay in that way.
+const MAX_WITHDRAWN: usize = 32;
 
 /// A complete copy in a follower's store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -160,6 +170,33 @@ impl State {
     /// The older copies, the oldest first.
     pub(crate) fn listed(&self) -> Vec<Listed> {
         self.older.iter().map(|copy| copy.listed).collect()
+    }
+
+    /// Applies the rules just after a copy has joined the older copies. That copy was never listed, so it can go at once.
+    pub(crate) fn thin_out(&mut self, retention: Retention, now: u64) {
+        let mut listed = self.older.clone();
+        listed.pop();
+        older::thin_out(&mut self.older, retention, now);
+        let dropped = listed.into_iter().filter(|copy| !self.older.contains(copy));
+        self.withdrawn
+            .extend(dropped.map(|copy| Withdrawn { copy, since: now }));
+        self.withdrawn
+            .retain(|it| now.abs_diff(it.since) < WITHDRAWN_FOR.as_secs());
+        self.withdrawn
+            .drain(..self.withdrawn.len().saturating_sub(MAX_WITHDRAWN));
+    }
+
+    /// Lists the withdrawn copies of this time again.
+    pub(crate) fn reinstate(&mut self, as_of: u64) {
+        for Withdrawn { copy, .. } in self
+            .withdrawn
+            .extract_if(.., |it| it.copy.listed.as_of == as_of)
+        {
+            let place = self
+                .older
+                .partition_point(|older| older.listed.as_of < as_of);
+            self.older.insert(place, copy);
+        }
     }
 
     /// The last good copy, unless an earlier release has mixed it with the busy files of the copy before it.
