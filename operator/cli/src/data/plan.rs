@@ -60,6 +60,10 @@ fn commits_wait(status: &FederatedWorkloadStatus) -> bool {
         .any(|row| row.reason == "CommitsWait")
 }
 
+fn is_being_deleted(status: &FederatedWorkloadStatus) -> bool {
+    status.conditions.iter().any(|row| row.reason == "Deleting")
+}
+
 fn is_primary_up(status: &FederatedWorkloadStatus, data: &DataStatus) -> bool {
     let mut placements = status.placements.iter();
     placements.any(|row| row.member == data.primary && row.state != PlacementState::Lost)
@@ -348,7 +352,17 @@ impl Plan {
             Some(member) => data.primary == member.as_str(),
             None => data.primary != self.primary,
         };
-        (has_started && is_primary_ready(status, data))
-            .then(|| format!("the primary is ready in {}", clean(&data.primary)))
+        let mut placements = status.placements.iter();
+        let row = placements.find(|row| has_started && row.member == data.primary)?;
+        let primary = clean(&data.primary);
+        match row.state {
+            PlacementState::Ready => Some(format!("the primary is ready in {primary}")),
+            // A deletion that has waited for this move goes on as soon as the primary is ready.
+            PlacementState::Removing if is_being_deleted(status) => Some(format!(
+                "the data is in {primary}, and the deletion goes on: {}",
+                clean(&row.message)
+            )),
+            _ => None,
+        }
     }
 }

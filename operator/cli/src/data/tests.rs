@@ -216,3 +216,20 @@ fn a_handover_has_not_ended_while_commits_wait() {
     testing::condition(&mut workload, "Ready", False, "CommitsWait", "");
     assert_eq!(plan.result(&status(workload)), None);
 }
+
+#[test]
+fn a_handover_has_ended_once_the_deletion_that_waited_for_it_goes_on() {
+    let mut workload = workload(PlacementState::Ready, "Current");
+    testing::condition(&mut workload, "Protected", True, "Any", "");
+    let plan = plan::promote(&status(workload.clone()), "b").unwrap();
+    let moved = testing::status(&mut workload);
+    moved.data.as_mut().unwrap().primary = "b".into();
+    moved.placements = vec![testing::placement("b", 0, 0, PlacementState::Removing)];
+    moved.placements[0].message = "a budget forbids an eviction".into();
+    assert_eq!(plan.result(moved), None);
+    testing::condition(&mut workload, "Ready", False, "Deleting", "");
+    assert_eq!(
+        plan.result(&status(workload)).unwrap(),
+        "the data is in b, and the deletion goes on: a budget forbids an eviction"
+    );
+}
