@@ -136,7 +136,7 @@ pub(super) fn status(
         Some(owned) => findings(&status, question, owned),
         None => conditions::unknown("Replicating", "the workload is not in the ledger yet"),
     };
-    let is_judged = question.quorate && question.owned.is_some_and(|owned| !owned.removed);
+    let is_judged = question.quorate && question.owned.is_some();
     if is_judged && findings.iter().all(|finding| finding.kind != PROTECTED) {
         status.conditions.retain(|it| it.type_ != PROTECTED);
     }
