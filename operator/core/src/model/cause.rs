@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub enum Cause {
-    /// A claim of the primary was deleted or replaced in its source. The released variants keep their numbers.
+    /// A claim of the primary or of a follower was deleted or replaced in the source. The released variants keep their numbers.
     LostData = -1,
     /// A job waits in the host's Kueue, or in its owner's queue for room.
     Queued,

@@ -2,6 +2,7 @@
 
 use super::{HostStanding, HostState, OwnedWorkload, PlacementPhase};
 use crate::{
+    cause::Cause,
     data::CopyReport,
     id::{Epoch, MemberName},
     reason::Reason,
@@ -41,7 +42,9 @@ impl HostStanding {
             return failing("it is drained, and would not take over");
         }
         let faults = [PlacementPhase::Refused, PlacementPhase::Failed];
-        if let Some(report) = self.report.as_ref().filter(|it| faults.contains(&it.phase)) {
+        if let Some(report) = &self.report
+            && (faults.contains(&report.phase) || report.has_cause(Cause::LostData))
+        {
             return failing(&report.message);
         }
         let copy = self.copy().cloned().unwrap_or_default();

@@ -42,7 +42,7 @@ pub(super) fn make_no_deleted_claim(built: &mut Built<'_>, observed: &Observed, 
 
 /// The wait of a source that lacks a claim.
 pub(super) fn loss(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<Wait> {
-    lost_claim(built.verified.key(), observed, live).or_else(|| emptied_set(built, observed, live))
+    lost_claim(built, observed, live).or_else(|| emptied_set(built, observed, live))
 }
 
 /// A `StatefulSet` without replicas keeps the mover of its first ordinal, although its policy may have deleted that ordinal's claims.
@@ -72,7 +72,8 @@ fn emptied_set(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<
     )))
 }
 
-fn lost_claim(key: &WorkloadKey, observed: &Observed, live: &Claims) -> Option<Wait> {
+fn lost_claim(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<Wait> {
+    let (key, role) = (built.verified.key(), built.verified.placement().role);
     let is_awaited = |name: &&String| observed.runs || !observed.claims.may_make(name);
     let name = observed.claims.lost().iter().find(is_awaited)?;
     let fate = match live.get(name) {
@@ -85,7 +86,8 @@ fn lost_claim(key: &WorkloadKey, observed: &Observed, live: &Claims) -> Option<W
         "the data of claim '{name}', which {fate}: `kubectl hanse federate {workload} -n {namespace} --restore` brings it back from \
          another member"
     );
-    let cause = if observed.runs {
+    // A former primary still hands the data of a deleted claim over.
+    let cause = if observed.runs || matches!(role, Some(Role::Follower { .. })) {
         Cause::LostData
     } else {
         Cause::Other

@@ -159,3 +159,20 @@ fn a_successor_that_never_starts_is_stalled_with_a_command_that_keeps_the_good_c
         "True SuccessorNotReady: it does not become ready in a: `kubectl hanse rewind shop/web --to 1970-01-01T00:01:00Z` starts an older copy, without any later write; "
     );
 }
+
+#[test]
+fn a_follower_whose_claim_is_deleted_protects_nothing_although_its_last_copy_is_recent() {
+    let written = single(&[claim("files")], &json!({"driver": "Volumes"}));
+    let copy = json!({"asOfMs": 1_000, "isCurrent": true});
+    let mut owned = running(&written, &[json!({}), copy]);
+    let protected = |owned: &_| condition_text(&status_of(owned, None, true), "Protected");
+    assert!(protected(&owned).starts_with("True CopyCurrent"));
+    let report = host(&mut owned, "b").report.as_mut().unwrap();
+    report.phase = PlacementPhase::Applied;
+    report.causes = [hanse_core::cause::Cause::LostData].into();
+    report.message = "its claim was deleted".to_owned();
+    assert_eq!(
+        protected(&owned),
+        "False CopyFailing: b: its claim was deleted"
+    );
+}
