@@ -217,18 +217,23 @@ impl Release {
     /// Waits until the status shows that something is wrong.
     pub(super) async fn await_warning(&self, fleet: &RealFleet) -> Result<()> {
         let warned = await_condition("`Protected` is false", NOTICED_WITHIN, async || {
-            let workload = self.workload(fleet).await?;
-            let mut found = ["Protected", "Ready"]
-                .into_iter()
-                .filter_map(|kind| false_condition(&workload, kind));
-            ensure!(
-                found.any(|it| remedy_in(message_of(it)).is_some()),
-                "no command in {}",
-                workload["status"]["conditions"]
-            );
-            Ok(())
+            self.check_warning(fleet).await
         });
         warned.await.context("Truth")
+    }
+
+    /// A false condition names a command.
+    pub(super) async fn check_warning(&self, fleet: &RealFleet) -> Result<()> {
+        let workload = self.workload(fleet).await?;
+        let mut found = ["Protected", "Ready"]
+            .into_iter()
+            .filter_map(|kind| false_condition(&workload, kind));
+        ensure!(
+            found.any(|it| remedy_in(message_of(it)).is_some()),
+            "no command in {}",
+            workload["status"]["conditions"]
+        );
+        Ok(())
     }
 
     /// The message that keeps the present version from being ready and protected.

@@ -403,9 +403,18 @@ impl Release {
         })
         .await?;
         self.repair_control(fleet).await?;
-        // A held `StatefulSet` makes its claim again, and the follower's mover fills that claim.
         if is_primary || !self.shape.is_stateful_set() {
             self.await_warning(fleet).await?;
+        } else {
+            // A held `StatefulSet` makes its claim again after its backoff, and the follower's mover then fills that claim.
+            let noticed = await_condition("the claim is back", NOTICED_WITHIN, async || {
+                let claims = self.notes_on_disk(fleet, self.source).await?;
+                if claims.contains_key(&claim) {
+                    return Ok(());
+                }
+                self.check_warning(fleet).await
+            });
+            noticed.await.context("Truth")?;
         }
         if is_primary {
             let pods = ready_pods(fleet, self.source, &self.name).await?;
