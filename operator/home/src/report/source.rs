@@ -33,19 +33,26 @@ pub(super) fn transition(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Fin
         let message = format!("{source} makes its missing objects again{step}");
         return Some(Finding::new(PROTECTED, false, RESTORING, message));
     }
+    interrupted_upgrade(key, owned)
+}
+
+/// The primary has moved while Helm upgraded the source.
+fn interrupted_upgrade(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Finding> {
     let (upgrade, primary) = (owned.upgrade()?, &owned.lineage.as_ref()?.source);
-    let (member, revision, since) = (
-        &upgrade.member,
-        upgrade.revision,
-        Timestamp::from_second(upgrade.since).ok()?,
-    );
+    let (member, revision) = (&upgrade.member, upgrade.revision);
+    let (name, namespace) = (&key.name, &key.namespace);
+    let since = Timestamp::from_second(upgrade.since).ok()?;
+    // The promotion of any other copy would give up the primary's writes.
+    let is_current = owned.protection().is_ok_and(|all| all.contains(&member));
+    let back = if is_current {
+        format!("after `kubectl hanse promote {namespace}/{name} {member}`")
+    } else {
+        format!("in {member} once it has a current copy and is promoted,")
+    };
     let message = format!(
         "Helm began revision {revision} in {member} at {since}, and {primary} runs the version before it on data that a hook may have \
-         migrated: upgrade again, after `kubectl hanse promote {namespace}/{name} {member}` or after \
-         `kubectl hanse federate {name} -n {namespace} --take-over` in {primary}, or choose an earlier copy \
-         with `kubectl hanse copies {namespace}/{name}`",
-        name = key.name,
-        namespace = key.namespace,
+         migrated: upgrade again, {back} or after `kubectl hanse federate {name} -n {namespace} --take-over` in {primary}, or choose an \
+         earlier copy with `kubectl hanse copies {namespace}/{name}`"
     );
     (primary != member).then(|| Finding::new(PROTECTED, false, UPGRADE_INTERRUPTED, message))
 }

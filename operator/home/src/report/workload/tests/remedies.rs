@@ -176,3 +176,21 @@ fn a_follower_whose_claim_is_deleted_protects_nothing_although_its_last_copy_is_
         "False CopyFailing: b: its claim was deleted"
     );
 }
+
+#[test]
+fn an_interrupted_upgrade_offers_the_promotion_of_its_source_only_with_a_current_copy_there() {
+    let mut written = single(&[claim("files")], &json!({"driver": "Volumes"}));
+    written["source"] = json!({"member": "b", "helmRelease": "web"});
+    let offers_promotion = |copy: Value| {
+        let mut owned = running(&written, &[json!({}), copy]);
+        let upgrade = json!({"member": "b", "revision": 2, "since": 60});
+        owned.records = serde_json::from_value(json!({"upgrade": upgrade})).unwrap();
+        let protected = condition_text(&status_of(&owned, None, true), "Protected");
+        assert!(protected.starts_with("False UpgradeInterrupted"));
+        quoted(&owned).contains("kubectl hanse promote shop/web b")
+    };
+    assert!(offers_promotion(
+        json!({"asOfMs": 1_000, "isCurrent": true})
+    ));
+    assert!(!offers_promotion(Value::Null));
+}
