@@ -39,6 +39,7 @@ pub(crate) fn add(
         return;
     }
     let transfer = Transfer::failback(context, shares)
+        .or_else(|| Transfer::to_source(context, shares))
         .or_else(|| Transfer::rebalance(context, shares, budget));
     if let Some(transfer) = transfer {
         budget.note_waits_for_room(true);
@@ -96,6 +97,19 @@ impl<'a> Transfer<'a> {
             replaced.is_some_and(|it| receivers.contains_key(it))
         });
         let hosts = receivers.keys().chain(donors).cloned().collect();
+        Self::new(context, shares, receivers, hosts, reason)
+    }
+
+    /// From all other hosts to a source that has got replicas without a failback, as by scaling up. Its tool runs all replicas there anyway.
+    fn to_source(context: &'a WorkloadContext<'a>, shares: &'a Shares) -> Option<Self> {
+        let source = &context.workload.spec.source.as_ref()?.member;
+        let hosts = shares.keys().filter(|name| has_replicas(shares, name));
+        let hosts: Vec<_> = hosts.cloned().collect();
+        if hosts.len() < 2 || !hosts.contains(source) || !may_receive(context, source) {
+            return None;
+        }
+        let receivers = [(source.clone(), u32::MAX)].into();
+        let reason = |member| Reason::MemberReturned { member };
         Self::new(context, shares, receivers, hosts, reason)
     }
 

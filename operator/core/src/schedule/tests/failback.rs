@@ -1,6 +1,6 @@
 //! What others took over moves back, in seconds of the leader's clock.
 
-use super::{capacity::web, *};
+use super::{capacity::web, preference::labelled, *};
 use crate::workload::SurgeWhen;
 
 /// A federation whose hosts are ready with what they have, except those that are slow.
@@ -89,6 +89,34 @@ fn a_member_that_is_lost_again_meanwhile_waits_anew_and_one_that_is_lost_on_the_
         hosts.federation.shares(),
         [("acme-1".into(), 3), ("gamma-1".into(), 3)].into()
     );
+}
+
+#[test]
+fn a_source_that_is_scaled_up_before_its_failback_takes_all_replicas() {
+    let scale = |federation: &mut Federation, replicas| {
+        let prefer = vec![labelled("hanse.dev/member", "acme-1")];
+        federation.put(Mode::Divided, Some(replicas), |rules| {
+            rules.prefer.clone_from(&prefer);
+        });
+        federation.respecify(WEB, |spec| {
+            spec.source = serde_json::from_value(json!({"member": "acme-1"})).unwrap();
+        });
+    };
+    let mut federation = Federation::of(&["acme-1", "beta-1"]);
+    for name in ["acme-1", "beta-1"] {
+        federation.change(name, |row| row.level = Level::NEWEST);
+    }
+    scale(&mut federation, 1);
+    let mut hosts = Hosts::of(federation);
+    hosts.lose("acme-1").at(10);
+    hosts.heal("acme-1").at(100);
+    assert_eq!(hosts.federation.shares(), [("beta-1".into(), 1)].into());
+    scale(&mut hosts.federation, 3);
+    for second in 101..105 {
+        hosts.at(second);
+    }
+    assert_eq!(hosts.federation.shares(), [("acme-1".into(), 3)].into());
+    assert_eq!(hosts.at(5_000), "");
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::{
     },
 };
 
-fn labelled(key: &str, value: &str) -> Preference {
+pub(super) fn labelled(key: &str, value: &str) -> Preference {
     let match_labels = BTreeMap::from([(key.to_owned(), value.to_owned())]);
     Preference {
         members: Some(Labelled {
