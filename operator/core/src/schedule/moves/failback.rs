@@ -103,9 +103,11 @@ impl<'a> Transfer<'a> {
     /// From all other hosts to a source that has got replicas without a failback, as by scaling up. Its tool runs all replicas there anyway.
     fn to_source(context: &'a WorkloadContext<'a>, shares: &'a Shares) -> Option<Self> {
         let source = &context.workload.spec.source.as_ref()?.member;
+        let is_allowed =
+            context.workload.failback_after().is_some() && may_receive(context, source);
         let hosts = shares.keys().filter(|name| has_replicas(shares, name));
         let hosts: Vec<_> = hosts.cloned().collect();
-        if hosts.len() < 2 || !hosts.contains(source) || !may_receive(context, source) {
+        if !is_allowed || hosts.len() < 2 || !hosts.contains(source) {
             return None;
         }
         let receivers = [(source.clone(), u32::MAX)].into();

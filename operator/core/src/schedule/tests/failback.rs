@@ -91,8 +91,8 @@ fn a_member_that_is_lost_again_meanwhile_waits_anew_and_one_that_is_lost_on_the_
     );
 }
 
-#[test]
-fn a_source_that_is_scaled_up_before_its_failback_takes_all_replicas() {
+/// The shares of a source that is scaled from one replica to three just after its return.
+fn scaled_up_source(failback_after_seconds: Option<u32>) -> BTreeMap<String, u32> {
     let scale = |federation: &mut Federation, replicas| {
         let prefer = vec![labelled("hanse.dev/member", "acme-1")];
         federation.put(Mode::Divided, Some(replicas), |rules| {
@@ -100,6 +100,7 @@ fn a_source_that_is_scaled_up_before_its_failback_takes_all_replicas() {
         });
         federation.respecify(WEB, |spec| {
             spec.source = serde_json::from_value(json!({"member": "acme-1"})).unwrap();
+            spec.failover.failback_after_seconds = failback_after_seconds;
         });
     };
     let mut federation = Federation::of(&["acme-1", "beta-1"]);
@@ -115,8 +116,17 @@ fn a_source_that_is_scaled_up_before_its_failback_takes_all_replicas() {
     for second in 101..105 {
         hosts.at(second);
     }
-    assert_eq!(hosts.federation.shares(), [("acme-1".into(), 3)].into());
     assert_eq!(hosts.at(5_000), "");
+    hosts.federation.shares()
+}
+
+#[test]
+fn a_source_that_is_scaled_up_takes_all_replicas_unless_its_owner_wants_no_failback() {
+    assert_eq!(scaled_up_source(None), [("acme-1".into(), 3)].into());
+    assert_eq!(
+        scaled_up_source(Some(0)),
+        [("acme-1".into(), 2), ("beta-1".into(), 1)].into()
+    );
 }
 
 #[test]
