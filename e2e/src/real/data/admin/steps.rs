@@ -315,6 +315,7 @@ impl Release {
         Ok(())
     }
 
+    /// With `whenScaled: Delete`, fewer replicas are the owner's request to delete the notes of the other replicas.
     fn note_revision(&mut self, values: Values) {
         self.revisions.push(values);
         if let Storage::Templates {
@@ -323,7 +324,9 @@ impl Release {
         } = self.shape.storage
         {
             for ordinal in values.replicas..MAX_REPLICAS {
-                self.rescued.remove(&format!("data-app-{ordinal}"));
+                let claim = format!("data-app-{ordinal}");
+                self.written.remove(&claim);
+                self.rescued.remove(&claim);
             }
         }
     }
