@@ -1,6 +1,11 @@
 //! The condition `Protected` of an application of which the other members lack a part. Pure.
 
-use hanse_core::{cause::Cause, id::WorkloadKey, slice::OwnedWorkload, source::Uncaptured};
+use hanse_core::{
+    cause::Cause,
+    id::WorkloadKey,
+    slice::{OwnedWorkload, Slice},
+    source::Uncaptured,
+};
 use hanse_crds::condition::{
     DATA_LOST, LEFT_BEHIND, PROTECTED, RESTORING, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING,
     TAKING_OVER, UNPREPARED, UPGRADE_INTERRUPTED,
@@ -11,7 +16,11 @@ use super::conditions::Finding;
 use crate::observe::Problem;
 
 /// The findings that a team has to see first after a failover, also while the workload has no follower.
-pub(super) fn transition(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Finding> {
+pub(super) fn transition(
+    slice: &Slice,
+    key: &WorkloadKey,
+    owned: &OwnedWorkload,
+) -> Option<Finding> {
     let source = &owned.spec.source.as_ref()?.member;
     let report = owned
         .hosts
@@ -33,11 +42,11 @@ pub(super) fn transition(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Fin
         let message = format!("{source} makes its missing objects again{step}");
         return Some(Finding::new(PROTECTED, false, RESTORING, message));
     }
-    interrupted_upgrade(key, owned)
+    interrupted_upgrade(slice, key, owned)
 }
 
 /// The primary has moved while Helm upgraded the source.
-fn interrupted_upgrade(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Finding> {
+fn interrupted_upgrade(slice: &Slice, key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Finding> {
     let (upgrade, primary) = (owned.upgrade()?, &owned.lineage.as_ref()?.source);
     let (member, revision) = (&upgrade.member, upgrade.revision);
     let (name, namespace) = (&key.name, &key.namespace);
@@ -47,12 +56,20 @@ fn interrupted_upgrade(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Findi
     let back = if is_current {
         format!("after `kubectl hanse promote {namespace}/{name} {member}`")
     } else {
-        format!("in {member} once it has a current copy and is promoted,")
+        format!("in {member} once it has a current copy and is promoted")
+    };
+    // Only a cluster of the workload's owner can become its source.
+    let host = slice.members.get(primary);
+    let take_over = if host.is_some_and(|host| host.owner == key.owner) {
+        format!(
+            ", or after `kubectl hanse federate {name} -n {namespace} --take-over` in {primary}"
+        )
+    } else {
+        String::new()
     };
     let message = format!(
         "Helm began revision {revision} in {member} at {since}, and {primary} runs the version before it on data that a hook may have \
-         migrated: upgrade again, {back} or after `kubectl hanse federate {name} -n {namespace} --take-over` in {primary}, or choose an \
-         earlier copy with `kubectl hanse copies {namespace}/{name}`"
+         migrated: upgrade again {back}{take_over}, or choose an earlier copy with `kubectl hanse copies {namespace}/{name}`"
     );
     (primary != member).then(|| Finding::new(PROTECTED, false, UPGRADE_INTERRUPTED, message))
 }

@@ -379,7 +379,7 @@ fn findings(
     let of_data = data::protection(question.key, owned, &status.excluded);
     let of_data = tenure::set_aside(question.key, owned)
         .or_else(|| Finding::worse(of_data, tenure::unconfirmed(owned)));
-    let of_data = match (source::transition(question.key, owned), of_data) {
+    let of_data = match (source::transition(slice, question.key, owned), of_data) {
         (Some(first), second) => Finding::worse(
             Some(first),
             second.filter(|it| it.holds == ConditionStatus::False),

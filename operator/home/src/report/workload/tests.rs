@@ -63,7 +63,15 @@ fn status_of(
     problem: Option<&Problem>,
     quorate: bool,
 ) -> FederatedWorkloadStatus {
-    let mut slice = slice("acme", "acme-1", 20);
+    status_in(slice("acme", "acme-1", 20), owned, problem, quorate)
+}
+
+fn status_in(
+    mut slice: Slice,
+    owned: &OwnedWorkload,
+    problem: Option<&Problem>,
+    quorate: bool,
+) -> FederatedWorkloadStatus {
     slice.federation.level = hanse_core::level::Level::NEWEST;
     let question = Question {
         key: &"acme/shop/web".parse().unwrap(),

@@ -177,14 +177,31 @@ fn a_follower_whose_claim_is_deleted_protects_nothing_although_its_last_copy_is_
     );
 }
 
-#[test]
-fn an_interrupted_upgrade_offers_the_promotion_of_its_source_only_with_a_current_copy_there() {
+/// A release that runs in `a`, although Helm has begun an upgrade in its source `b`, which reports this copy.
+fn interrupted(copy: Value) -> OwnedWorkload {
     let mut written = single(&[claim("files")], &json!({"driver": "Volumes"}));
     written["source"] = json!({"member": "b", "helmRelease": "web"});
+    let mut owned = running(&written, &[json!({}), copy]);
+    let upgrade = json!({"member": "b", "revision": 2, "since": 60});
+    owned.records = serde_json::from_value(json!({"upgrade": upgrade})).unwrap();
+    owned
+}
+
+#[test]
+fn an_interrupted_upgrade_offers_a_take_over_only_in_a_cluster_of_the_owner() {
+    let offers_take_over = |owner_of_primary| {
+        let slice = slice(owner_of_primary, "a", 20);
+        let status = status_in(slice, &interrupted(Value::Null), None, true);
+        condition_text(&status, "Protected").contains("--take-over` in a")
+    };
+    assert!(offers_take_over("acme"));
+    assert!(!offers_take_over("north"));
+}
+
+#[test]
+fn an_interrupted_upgrade_offers_the_promotion_of_its_source_only_with_a_current_copy_there() {
     let offers_promotion = |copy: Value| {
-        let mut owned = running(&written, &[json!({}), copy]);
-        let upgrade = json!({"member": "b", "revision": 2, "since": 60});
-        owned.records = serde_json::from_value(json!({"upgrade": upgrade})).unwrap();
+        let owned = interrupted(copy);
         let protected = condition_text(&status_of(&owned, None, true), "Protected");
         assert!(protected.starts_with("False UpgradeInterrupted"));
         quoted(&owned).contains("kubectl hanse promote shop/web b")
