@@ -247,6 +247,9 @@ impl Release {
                 message_of(condition)
             )));
         }
+        if self.has_replaced_password(fleet).await? {
+            return Ok(Some("the source has another password".to_owned()));
+        }
         let mut manifests = workload["spec"]["manifests"]
             .as_array()
             .into_iter()
@@ -262,6 +265,16 @@ impl Release {
                 .as_array()
                 .is_some_and(|all| !all.is_empty());
         Ok((!is_current).then(|| format!("it lacks a standby, or {values:?}")))
+    }
+
+    /// Whether the source's Secret no longer fits the data. The status shows that only after the next look at the source.
+    async fn has_replaced_password(&self, fleet: &RealFleet) -> Result<bool> {
+        let Some(password) = self.password.as_ref().filter(|_| self.shape.has_data()) else {
+            return Ok(false);
+        };
+        let secrets = self.objects(fleet, self.source, "secrets").await?;
+        let login = secrets.iter().find(|secret| name_of(secret) == "login");
+        Ok(login.is_none_or(|login| login["data"]["password"] != STANDARD.encode(password)))
     }
 
     /// Waits until `obstacle` finds none, and runs the commands that the obstacles name meanwhile.
