@@ -64,6 +64,14 @@ async fn pods_that_get_no_fence_run_on_in_their_source_alone() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd and BusyBox: `.ci/run admin` runs it"]
+async fn a_deletion_returns_the_application_only_to_a_source_with_its_password() -> Result<()> {
+    let report = Box::pin(data::admin::cases::deletion_after_a_new_install()).await?;
+    assert_eq!(report.failures, [""; 0]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd and BusyBox: `.ci/run admin` runs it"]
 async fn no_release_breaks_a_rule_under_a_random_administrator() -> Result<()> {
     let plan = data::admin::Plan {
         seed: 1,

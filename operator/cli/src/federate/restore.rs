@@ -43,7 +43,8 @@ enum Step {
     Done,
 }
 
-fn step_of(status: &FederatedWorkloadStatus) -> Step {
+/// A workload whose deletion waits is never `Ready`.
+fn step_of(status: &FederatedWorkloadStatus, is_deleted: bool) -> Step {
     let protected = condition(status, PROTECTED).filter(|row| row.status == ConditionStatus::False);
     if protected.is_some_and(|row| row.reason == DATA_LOST) {
         let copies = status.data.iter().flat_map(|data| &data.copies);
@@ -57,6 +58,9 @@ fn step_of(status: &FederatedWorkloadStatus) -> Step {
     }
     let unfinished =
         protected.filter(|row| [RESTORING, SOURCE_NOT_CAPTURED].contains(&row.reason.as_str()));
+    if is_deleted && unfinished.is_none() {
+        return Step::Done;
+    }
     match unfinished.or_else(|| condition(status, READY)) {
         Some(row) if row.status == ConditionStatus::True => Step::Done,
         Some(row) => Step::Wait(clean(&row.message)),
@@ -87,7 +91,9 @@ pub(super) async fn run(
             .and_then(|status| condition(status, READY));
         ready.is_none_or(|row| row.reason != COPY_KEPT)
     };
-    if found.as_ref().is_some_and(is_in_ledger) {
+    let living = found.as_ref().filter(|object| is_in_ledger(object));
+    let is_deleted = living.is_some_and(|object| object.metadata.deletion_timestamp.is_some());
+    if living.is_some() {
         ask_for_a_living_workload(&client, (namespace, name), here).await?;
     } else {
         // A new object of this name has only waited, and the ledger's version takes its place.
@@ -106,7 +112,8 @@ pub(super) async fn run(
             allow_sources(&client, namespace).await?;
             is_labelled = true;
         }
-        let step = match step_of(&found.and_then(|object| object.status).unwrap_or_default()) {
+        let status = found.and_then(|object| object.status).unwrap_or_default();
+        let step = match step_of(&status, is_deleted) {
             Step::Done => break,
             Step::Promote(member) if promoted.is_none() => {
                 data::start_copy(client.clone(), (namespace, name), &member, streams).await?;

@@ -157,6 +157,21 @@ pub async fn mistakes() -> Result<Report> {
     admin.end().await
 }
 
+/// A new install replaces the password in a held source, and the administrator then deletes the workload. The application has to return
+/// with the password of its data.
+pub async fn deletion_after_a_new_install() -> Result<Report> {
+    let mut admin = Box::pin(Administrator::start(None)).await?;
+    admin.releases.push(Release::new("anew".to_owned(), OWN, 0));
+    let round = admin.work(async |release, fleet| {
+        release.take_turn(fleet, &[Step::Install]).await?;
+        release.take_turn(fleet, &[Step::Promote]).await?;
+        let hasty = [Step::Reinstall, Step::Leave { orphans: false }];
+        release.take_turn(fleet, &hasty).await
+    });
+    Box::pin(round).await?;
+    admin.end().await
+}
+
 /// Two releases get no fences: a disruption budget forbids one restart, and the other pods reach no operator. Both run on in their
 /// source alone, also without operators, and can leave.
 pub async fn missing_fences() -> Result<Report> {

@@ -180,9 +180,18 @@ impl Observer<'_> {
         let object = self.objects.get(key)?.ok()?;
         let source = object.spec.source.as_ref()?;
         let source: Source = serde_json::from_value(json!(source)).ok()?;
-        let is_wanted =
-            source.member == self.cluster.member && object.metadata.deletion_timestamp.is_none();
+        let is_wanted = source.member == self.cluster.member
+            && (object.metadata.deletion_timestamp.is_none() || self.runs_outside_source(key));
         is_wanted.then_some((object, source))
+    }
+
+    /// A deletion then waits for the application's return, so the source's mistakes still have to show, and to stop an automatic return.
+    fn runs_outside_source(&self, key: &ObjectKey) -> bool {
+        let (key, slice) = (self.workload_key(key), self.uplink.slice().borrow().clone());
+        key.zip(slice).is_some_and(|(key, slice)| {
+            let owned = slice.workload(&key);
+            owned.is_some_and(|owned| !owned.removed && owned.runs_outside_source())
+        })
     }
 
     async fn look(
@@ -202,8 +211,11 @@ impl Observer<'_> {
             .is_ok_and(|capture| self.is_captured(&key, object, capture));
         let is_stable = object.spec.manifests.is_empty() || last.as_ref() == Some(&found);
         let is_confirmed = object.annotations().contains_key(CAPTURE_ANNOTATION);
+        // The ledger gets no new version of a deleted workload.
+        let is_deleted = object.metadata.deletion_timestamp.is_some();
         if let Ok(capture) = &found
             && is_stable
+            && !is_deleted
             && self
                 .note_watermark(&key, &surroundings.watermark, !is_written || is_confirmed)
                 .await
@@ -240,7 +252,7 @@ impl Observer<'_> {
             upgrading_since,
             surroundings,
         };
-        self.publish_uncaptured(&key, look.uncaptured(is_written));
+        self.publish_uncaptured(&key, look.uncaptured(is_written || is_deleted));
         look
     }
 

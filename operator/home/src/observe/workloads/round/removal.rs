@@ -6,6 +6,7 @@ use hanse_core::{
     command::Command,
     id::{Generation, WorkloadKey},
     slice::OwnedWorkload,
+    source::Uncaptured,
     state::Outcome,
 };
 use hanse_crds::{FederatedWorkload, condition::COPY_KEPT, names};
@@ -38,8 +39,13 @@ fn wait_for_source(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<String> {
     if source != primary {
         let (namespace, name, annotation) =
             (&key.namespace, &key.name, names::ON_DELETE_ANNOTATION);
+        let report = owned.hosts.get(source).and_then(|it| it.report.as_ref());
+        let repair = match report.and_then(|report| report.uncaptured.as_deref()) {
+            Some(Uncaptured::Stopped(cause)) => format!("first repair {source}: {cause}. Also, "),
+            _ => String::new(),
+        };
         return Some(format!(
-            "its newest data is in {primary}: the deletion waits for {promote}. After \
+            "{repair}its newest data is in {primary}: the deletion waits for {promote}. After \
              `kubectl -n {namespace} annotate fwl {name} {annotation}=Orphan` it stays in {primary}, and stays held in {source}"
         ));
     }
