@@ -1,8 +1,9 @@
-//! A release without volumes in three clusters of one owner, after the loss of its namespace or of its source.
+//! A release without volumes in three clusters, after the loss of its namespace or of its source.
 
 use anyhow::{Context as _, Result, ensure};
 use hanse_crds::Lease;
 use hanse_e2e::{Fleet, MemberPlan, SOON, await_condition, workspace};
+use serde_json::json;
 
 use super::{OTHER, SOURCE, TITLE, helm, prepare_the_source};
 
@@ -10,26 +11,36 @@ const THIRD: &str = "riga";
 const STANDBYS: &str = "{.status.standbys[?(@.state=='Ready')].member}";
 const PASSWORD: &str = "{.data.password}";
 
-async fn protected_release(name: &str) -> Result<Fleet> {
-    let plans = [SOURCE, OTHER, THIRD].map(|name| {
-        let mut plan = MemberPlan::new(name).owner("amber");
+/// The source belongs to the owner `amber`.
+async fn three_clusters(name: &str, owner_of_others: &str) -> Result<Fleet> {
+    let owners = [
+        (SOURCE, "amber"),
+        (OTHER, owner_of_others),
+        (THIRD, owner_of_others),
+    ];
+    let plans = owners.map(|(name, owner)| {
+        let mut plan = MemberPlan::new(name).owner(owner);
         plan.chart_values.push("rbac.sources=true".to_owned());
         plan
     });
-    let mut fleet = Fleet::federated(name, plans).await?;
+    Fleet::federated(name, plans).await
+}
+
+async fn protected_release(name: &str) -> Result<Fleet> {
+    let mut fleet = three_clusters(name, "amber").await?;
     for member in [OTHER, THIRD] {
         fleet.create_namespaces(member, &["shop"]).await?;
     }
-    install_and_federate(&mut fleet).await?;
+    install_and_federate(&mut fleet, &[]).await?;
     Ok(fleet)
 }
 
 /// One replica leaves the third cluster as the standby after a failover.
-async fn install_and_federate(fleet: &mut Fleet) -> Result<()> {
+async fn install_and_federate(fleet: &mut Fleet, flags: &[&str]) -> Result<()> {
     prepare_the_source(fleet).await?;
     helm(fleet, &["--set=replicas=1", "--wait"]).await?;
     let federate = ["federate", "wiki", "-n", "shop", "--helm-release=wiki"];
-    let workload = fleet.hanse(SOURCE, &federate).await?;
+    let workload = fleet.hanse(SOURCE, &[&federate, flags].concat()).await?;
     fleet.apply_yaml(SOURCE, &workload).await.map(drop)
 }
 
@@ -137,7 +148,40 @@ async fn a_kept_copy_lasts_until_the_time_that_its_host_has_noted() -> Result<()
         .await_value(keeper, login, "shop", PASSWORD, "")
         .await?;
 
-    install_and_federate(&mut fleet).await?;
+    install_and_federate(&mut fleet, &[]).await?;
     await_standby(&fleet, SOURCE).await?;
+    fleet.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`.ci/run rare` runs it"]
+async fn kept_secrets_go_with_the_grant_and_not_after_its_notice_period() -> Result<()> {
+    let mut fleet = three_clusters("kept-secrets", "daugava").await?;
+    let grant = json!({
+        "name": "amber", "owner": "amber", "namespaces": ["shop"], "preset": "Application", "podSecurity": "Baseline", "noticePeriod": "1h",
+    });
+    let policy = json!({
+        "apiVersion": "hanse.dev/v1alpha1", "kind": "HostingPolicy", "metadata": {"name": "guests"},
+        "spec": {"grants": [grant]},
+    });
+    fleet.apply_yaml(OTHER, &policy.to_string()).await?;
+    install_and_federate(&mut fleet, &["--owners=daugava"]).await?;
+    await_standby(&fleet, SOURCE).await?;
+    let (login, guest) = ("secret/wiki-login", "amber--shop");
+    let password = fleet.value(SOURCE, login, "shop", PASSWORD).await?;
+
+    let delete = ["delete", "namespace", "shop", "--timeout=2m"];
+    fleet.kubectl(SOURCE, &delete).await?;
+    await_kept_copy(&fleet, true).await?;
+    assert_eq!(fleet.value(OTHER, login, guest, PASSWORD).await?, password);
+
+    let withdraw = ["delete", "hostingpolicy", "guests"];
+    fleet.kubectl(OTHER, &withdraw).await?;
+    for secret in [login, "secret/mail"] {
+        fleet
+            .await_value(OTHER, secret, guest, "{.data}", "")
+            .await?;
+    }
+    await_kept_copy(&fleet, false).await?;
     fleet.end().await
 }
