@@ -161,7 +161,9 @@ pub async fn mistakes() -> Result<Report> {
 /// with the password of its data.
 pub async fn deletion_after_a_new_install() -> Result<Report> {
     let mut admin = Box::pin(Administrator::start(None)).await?;
-    admin.releases.push(Release::new("anew".to_owned(), OWN, 0));
+    for (name, shape) in [("own", OWN), ("guest", GUEST)] {
+        admin.releases.push(Release::new(name.to_owned(), shape, 0));
+    }
     let round = admin.work(async |release, fleet| {
         release.take_turn(fleet, &[Step::Install]).await?;
         release.take_turn(fleet, &[Step::Promote]).await?;
