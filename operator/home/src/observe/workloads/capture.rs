@@ -185,7 +185,8 @@ impl Observer<'_> {
         is_wanted.then_some((object, source))
     }
 
-    /// A deletion then waits for the application's return, so the source's mistakes still have to show, and to stop an automatic return.
+    /// Whether the primary is in another member. A deletion waits for its return, and the looks go on meanwhile, because a mistake in
+    /// the source has to show in the status and to stop an automatic return.
     fn runs_outside_source(&self, key: &ObjectKey) -> bool {
         let (key, slice) = (self.workload_key(key), self.uplink.slice().borrow().clone());
         key.zip(slice).is_some_and(|(key, slice)| {
