@@ -561,7 +561,15 @@ impl Release {
     async fn toggle_pin(&mut self, fleet: &RealFleet) -> Result<()> {
         let verb = if self.is_pinned { "unpin" } else { "pin" };
         let command = format!("kubectl hanse {verb} {0}/{0}", self.name);
-        self.run(fleet, self.source, &command).await?;
+        if self.run(fleet, self.source, &command).await.is_err() {
+            // A workload that returns to its source by itself has no host meanwhile, and `pin` asks to wait for the end of that move.
+            let wait = format!(
+                "kubectl -n {0} wait fwl {0} --for=condition=Placed --timeout=1m",
+                self.name
+            );
+            self.run(fleet, self.source, &wait).await?;
+            self.run(fleet, self.source, &command).await?;
+        }
         self.is_pinned = !self.is_pinned;
         Ok(())
     }
