@@ -29,9 +29,10 @@ spec:
     # - name: north-shop
     #   owner: north                # one owner,
     #   namespaces: [shop]          # one of its namespaces,
+    #   keepNamespaces: [shop]      # which is not renamed to `north--shop`,
     #   kinds:
     #     - {group: apps, kind: StatefulSet}
-    #   podSecurity: Baseline       # a lower level than `Restricted` in `north--shop`,
+    #   podSecurity: Baseline       # a lower level than `Restricted` in that namespace,
     #   quota: {requests.cpu: "8", requests.memory: 16Gi}   # which may use this much,
     #   egress: Any                 # and reach your private networks
     # - name: north-search

@@ -14,8 +14,8 @@ use kube::CustomResourceExt;
 use serde_yaml::Value;
 
 use crate::{
-    FederatedQuota, FederatedWorkload, Federation, FederationRules, HostingPolicy, Inspection,
-    Member, Session, schema::MAX_SAFE_INTEGER,
+    FederatedQuota, FederatedWorkload, Federation, FederationRules, Inspection, Member, Session,
+    policy::WholePolicy, schema::MAX_SAFE_INTEGER,
 };
 
 /// The first line of every definition: a warning against editing it by hand.
@@ -37,7 +37,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
     [
         FederatedWorkload::crd(),
         Member::crd(),
-        HostingPolicy::crd(),
+        WholePolicy::crd(),
         Federation::crd(),
         Inspection::crd(),
         FederationRules::crd(),

@@ -1,11 +1,15 @@
 //! [`HostingPolicy`]: what the owner of a cluster lets other owners run there. It never leaves that cluster.
 
+mod whole;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use self::whole::WholePolicy;
 use crate::{
     condition::Condition,
     schema::{self, DNS_LABEL, DNS_LABEL_OR_ALL, DURATION, MAX_SAFE_INTEGER},
@@ -118,7 +122,7 @@ pub struct Grant {
     pub kinds: Vec<GrantedKind>,
     /// Target namespace for the objects in this cluster. Defaults to `<owner>--<namespace>`, truncated and suffixed with a
     /// hash if longer than 63 characters. Allowed only if the grant names exactly one owner and one namespace, so that two
-    /// tenants never share a namespace.
+    /// tenants never share a namespace. The grant's limits do not apply there. To keep a guest's name with these limits, use `keepNamespaces`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub namespace: Option<String>,

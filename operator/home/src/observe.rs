@@ -36,7 +36,9 @@ use tokio_util::sync::CancellationToken;
 use self::{
     member::{description, kinds},
     requests::{inspections, invitations, questions},
-    workloads::{definitions::Definitions, readers, sealing::Sealing},
+    workloads::{
+        definitions::Definitions, guest_namespaces::GuestNamespaces, readers, sealing::Sealing,
+    },
 };
 
 mod convert;
@@ -132,7 +134,8 @@ pub fn run<'a>(
         let definitions = Definitions::new(given.groups).with_owners(given.default_owners);
         let sealing = Sealing::new(cluster, uplink);
         let readers = readers::keep(uplink, &sealing.circles, &problems.readers);
-        let usage = usage::run(cluster, uplink, terms.grants().subscribe());
+        let guests = GuestNamespaces::default();
+        let usage = usage::run(cluster, uplink, &guests, terms.grants().subscribe());
         tokio::join!(
             Box::pin(sealing.shareable.keep(&cluster.client, stop)),
             stop.run_until_cancelled(Box::pin(readers)),
@@ -141,10 +144,11 @@ pub fn run<'a>(
             Box::pin(standards::run(cluster, uplink, stop)),
             stop.run_until_cancelled(Box::pin(usage)),
             definitions.keep(&cluster.client, stop),
+            guests.keep(&cluster.client, stop),
             Box::pin(workloads::run(
                 cluster,
                 uplink,
-                &local.workloads,
+                (&local.workloads, &guests),
                 &definitions,
                 &sealing,
                 (problems, given.membership),
@@ -153,7 +157,7 @@ pub fn run<'a>(
             Box::pin(own.run(stop)),
             kinds::run(&cluster.client, uplink, &definitions, stop),
             stop.run_until_cancelled(rights::run(&cluster.client, uplink, definitions.changes())),
-            hosting_policy::run(uplink, &local.policies, terms, stop),
+            hosting_policy::run(uplink, &local.policies, &guests, terms, stop),
             Box::pin(invitations::run(cluster, uplink, stop)),
             Box::pin(inspections::run(cluster, uplink, stop)),
             Box::pin(questions::run(

@@ -80,6 +80,16 @@ spec:
                       maxItems: 64
                       type: array
                       x-kubernetes-list-type: set
+                    keepNamespaces:
+                      description: Namespaces of the guest that keep their names in this cluster, at most 64. Many applications have that name in their addresses and in their data. Hanse creates each namespace with the limits of the grant, and refuses the guest if the name is in use here. A guest that runs in `<owner>--<namespace>` stays there until it runs in another cluster.
+                      items:
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: set
                     kinds:
                       description: The kinds of objects that may be created here, 1 to 64. Required without `preset`.
                       items:
@@ -135,7 +145,7 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     namespace:
-                      description: Target namespace for the objects in this cluster. Defaults to `<owner>--<namespace>`, truncated and suffixed with a hash if longer than 63 characters. Allowed only if the grant names exactly one owner and one namespace, so that two tenants never share a namespace.
+                      description: Target namespace for the objects in this cluster. Defaults to `<owner>--<namespace>`, truncated and suffixed with a hash if longer than 63 characters. Allowed only if the grant names exactly one owner and one namespace, so that two tenants never share a namespace. The grant's limits do not apply there. To keep a guest's name with these limits, use `keepNamespaces`.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -218,6 +228,9 @@ spec:
                     rule: '!has(self.queue) || !has(self.__namespace__)'
                   - message: a grant must have `kinds` or `preset`
                     rule: has(self.kinds) || has(self.preset)
+                  - fieldPath: .keepNamespaces
+                    message: '`keepNamespaces` must not be set with `namespace`, or with the owner ''*'''
+                    rule: '!has(self.keepNamespaces) || self.owner != ''*'' && !has(self.__namespace__)'
                 maxItems: 256
                 minItems: 1
                 type: array

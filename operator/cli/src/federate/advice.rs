@@ -378,6 +378,7 @@ fn grant(draft: &WorkloadSpec, own: &str, namespace: &str, partners: &[&str]) ->
         "  grants:".to_owned(),
         format!("    - owner: {}", json!(own)),
         format!("      namespaces: [{}]", json!(namespace)),
+        format!("      keepNamespaces: [{}]", json!(namespace)),
         format!("      podSecurity: {level:?}"),
         "      gateway: true".to_owned(),
         "      kinds:".to_owned(),

@@ -8,6 +8,7 @@ mod fields;
 mod host_tests;
 mod hosting;
 mod hostnames;
+mod kept_names;
 mod stay;
 mod usage;
 mod warnings;
@@ -236,7 +237,11 @@ pub(crate) fn terms(grant: &Grant, workload: &WorkloadKey) -> Consent {
             limits: GuestLimits::default(),
         },
         None => Consent {
-            namespace: guest_namespace(workload),
+            namespace: if grant.keeps_name(&workload.namespace) {
+                workload.namespace.to_string()
+            } else {
+                guest_namespace(workload)
+            },
             pod_security: Some(grant.pod_security),
             limits: grant.limits.clone(),
         },
@@ -374,6 +379,24 @@ mod tests {
                 limits: GuestLimits::default(),
             })
         );
+    }
+
+    #[test]
+    fn a_kept_name_has_the_limits_of_any_guest_and_no_wildcard_keeps_a_name() {
+        let all = [("", "ConfigMap"), ("apps", "Deployment")];
+        let [mut named, mut open] = ["acme", "*"].map(|owner| grant(owner, &["*"], &all));
+        for granted in [&mut named, &mut open] {
+            granted.keep_name(&"shop".parse().unwrap());
+        }
+        let terms = |granted: &Grant, workload| {
+            let consent = asked(std::slice::from_ref(granted), workload).unwrap();
+            assert_eq!(consent.pod_security, Some(PodSecurity::Restricted));
+            consent.namespace
+        };
+        assert_eq!(terms(&named, "acme/shop/web"), "shop");
+        assert_eq!(terms(&named, "acme/bank/web"), "acme--bank");
+        assert_eq!(terms(&open, "acme/shop/web"), "acme--shop");
+        assert_eq!(named.object_kinds().count(), all.len());
     }
 
     #[test]

@@ -80,7 +80,7 @@ fn offer(
         }
         free
     });
-    let kinds = grants.iter().flat_map(|grant| &grant.kinds);
+    let kinds = grants.iter().flat_map(|grant| grant.object_kinds());
     Some(Offer {
         member: name.clone(),
         owner: member.owner.clone(),

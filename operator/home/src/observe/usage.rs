@@ -12,6 +12,7 @@ use std::{
 use futures::{Stream, StreamExt as _, future::Either, stream};
 use hanse_core::{
     command::Command,
+    gateway::Tenant,
     grant::{Grant, guest_namespaces},
     id::WorkloadKey,
     level::Level,
@@ -42,6 +43,7 @@ use tracing::warn;
 use super::{
     PROPOSE_AGAIN,
     member::capacity::{NOT_ENDED, events},
+    workloads::guest_namespaces::GuestNamespaces,
 };
 
 /// The name of the `ConfigMap`. Its key is the federation's id.
@@ -59,7 +61,12 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 type Grants = watch::Receiver<Option<Arc<Vec<Grant>>>>;
 
 /// Meters until it is dropped.
-pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, mut grants: Grants) {
+pub(super) async fn run(
+    cluster: &Cluster,
+    uplink: &Uplink,
+    guests: &GuestNamespaces,
+    mut grants: Grants,
+) {
     let mut slices = uplink.slice();
     let is_due =
         |slice: &Option<Arc<Slice>>| slice.as_ref().is_some_and(|slice| meters(cluster, slice));
@@ -76,6 +83,7 @@ pub(super) async fn run(cluster: &Cluster, uplink: &Uplink, mut grants: Grants) 
     let (reports, due) = watch::channel(BTreeMap::new());
     let metering = Metering {
         cluster,
+        guests,
         grants,
         meter: load(cluster, &federation).await,
         federation,
@@ -141,6 +149,7 @@ async fn report(uplink: &Uplink, mut due: watch::Receiver<BTreeMap<Month, Totals
 
 struct Metering<'a> {
     cluster: &'a Cluster,
+    guests: &'a GuestNamespaces,
     grants: Grants,
     federation: String,
     meter: Meter,
@@ -156,6 +165,7 @@ impl Metering<'_> {
     async fn run(mut self, mut slices: watch::Receiver<Option<Arc<Slice>>>) {
         let (mut looks, mut failures) = (interval(LOOK_EVERY), Failures::default());
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut namespaces = self.guests.version();
         self.open(self.slice.clone().placements.keys());
         loop {
             let mut pods = pin!(self.pods());
@@ -170,6 +180,11 @@ impl Metering<'_> {
                         }
                         let slice = slices.borrow_and_update().clone();
                         if slice.is_some_and(|slice| self.follow(&slice)) {
+                            break;
+                        }
+                    }
+                    Ok(()) = namespaces.changed() => {
+                        if self.open(self.slice.clone().placements.keys()) {
                             break;
                         }
                     }
@@ -246,7 +261,13 @@ impl Metering<'_> {
         let (now_ms, mut has_new) = (self.cluster.clock.now_ms(), false);
         for key in keys.filter(|key| key.owner != self.cluster.owner) {
             for namespace in guest_namespaces(&grants, key) {
-                has_new |= self.meter.open(&namespace, &Team::of(key), now_ms);
+                // Somebody else may use a name that the guest wants to keep.
+                if namespace != key.namespace.as_str()
+                    || self.guests.is_of(&namespace, &key.owner)
+                    || Tenant::of(key).is_given(&namespace, &grants)
+                {
+                    has_new |= self.meter.open(&namespace, &Team::of(key), now_ms);
+                }
             }
         }
         has_new

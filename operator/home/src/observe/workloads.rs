@@ -77,7 +77,7 @@ pub(super) mod definitions;
 mod edit;
 mod editable;
 pub(super) mod gitops;
-mod guest_namespaces;
+pub(super) mod guest_namespaces;
 mod memory;
 mod pace;
 mod proven;
@@ -102,7 +102,7 @@ const RETRY: Step = Step::Finished(Next::Retry);
 pub(super) async fn run(
     cluster: &Cluster,
     uplink: &Uplink,
-    objects: &WatchedWorkloads,
+    (objects, guests): (&WatchedWorkloads, &GuestNamespaces),
     definitions: &Definitions,
     sealing: &Sealing<'_>,
     (problems, membership): (&AllProblems, &KeptMembership),
@@ -127,7 +127,7 @@ pub(super) async fn run(
         readers: &problems.readers,
         authors: Authors::new(membership.clone(), uplink.clone()),
         doubted: Mutex::default(),
-        guests: GuestNamespaces::default(),
+        guests,
     };
     let working = async {
         if stop
@@ -141,7 +141,6 @@ pub(super) async fn run(
         }
     };
     tokio::join!(
-        observer.guests.keep(&cluster.client, stop),
         stop.run_until_cancelled(observer.guests.mark_released(objects, &agenda)),
         working,
         observer.mark_changes(&agenda, stop),
@@ -170,7 +169,7 @@ struct Observer<'a> {
     readers: &'a Notes<WorkloadKey, CircleReaders>,
     memories: Memories,
     authors: Authors,
-    guests: GuestNamespaces,
+    guests: &'a GuestNamespaces,
     /// The leaders that have told of workloads which nobody had signed.
     doubted: Mutex<BTreeSet<MemberName>>,
 }
@@ -412,6 +411,7 @@ impl Observer<'_> {
                     }
                     return self.execute(round, slice, decision, synced).await;
                 }
+                Plan::AwaitNamespace => return Ok(RETRY),
                 Plan::RefuseName(number) => {
                     let message = format!(
                         "`traffic[{number}].host` is in no member's zones and would replace a working name: correct it, or add its zone to the chart value `dns.zones`"

@@ -13,7 +13,7 @@ use hanse_core::{
     slice::{AssignedPlacement, Slice},
     workload::GroupKind,
 };
-use hanse_crds::HostingPolicy;
+use hanse_crds::policy::WholePolicy;
 use imbl::OrdMap;
 
 use super::policy::Published;
@@ -89,13 +89,16 @@ fn kinds_of(placement: &AssignedPlacement) -> BTreeSet<GroupKind> {
 /// Whether the ledger has the grants of this cluster, for the status of `policy`, one of the policies they are from.
 pub(super) fn published(
     publication: &Publication,
-    policy: &HostingPolicy,
+    policy: &WholePolicy,
     all: &[NamedGrant],
 ) -> Published {
     if let Err(error) = grants_of(policy) {
         return Published::Unreadable(error.to_string());
     }
-    let same = |grants: &[Grant]| grants.iter().eq(all.iter().map(|named| &named.grant));
+    let same = |grants: &[Grant]| {
+        let mut pairs = grants.iter().zip(all);
+        grants.len() == all.len() && pairs.all(|(told, named)| is_told(&named.grant, told))
+    };
     match publication {
         Publication::Published(grants) if same(grants) => Published::Yes,
         Publication::Rejected(grants, why) if same(grants) => Published::Rejected(why.clone()),
@@ -103,6 +106,15 @@ pub(super) fn published(
             Published::NotYet
         }
     }
+}
+
+/// Whether `told` is the `written` grant. It lacks the kept name of a guest that still runs under its old name.
+fn is_told(written: &Grant, told: &Grant) -> bool {
+    let mut whole = told.clone();
+    for (_, namespace) in written.kept_names() {
+        whole.keep_name(&namespace);
+    }
+    whole == *written
 }
 
 #[cfg(test)]

@@ -274,10 +274,11 @@ impl Reporter<'_> {
         self.guests.lock().update(&self.cluster.owner, slice, &all);
         for ((_, name), policy) in self.local.policies.all() {
             // A policy of a version that this operator cannot read gets no status.
-            let Ok(policy) = policy else { continue };
+            let Ok(whole) = policy else { continue };
+            let policy = &whole.policy;
             let before = policy.status.clone().unwrap_or_default();
-            let published = published(&self.terms.publication.borrow(), &policy, &all);
-            let mut warnings = warnings_of(&policy);
+            let published = published(&self.terms.publication.borrow(), &whole, &all);
+            let mut warnings = warnings_of(&whole);
             for (grant, name) in policy.spec.grants.iter().zip(policy.spec.grant_names()) {
                 if let Some(queue) = &grant.queue
                     && let Err(error) =
@@ -297,7 +298,7 @@ impl Reporter<'_> {
                 policy::status(&before, &question, &self.cluster.clock.now())
             };
             if policy.status.as_ref() != Some(&after) {
-                write(&api, &*policy, &after).await?;
+                write(&api, policy, &after).await?;
             }
         }
         Ok(())

@@ -48,6 +48,9 @@ const CONFIRM_AGAIN: Duration = Duration::from_secs(1);
 
 const PROMISE_RUNS: &str = "the end of this member's promise to the former primary";
 
+/// How soon a workload is tried again whose namespace somebody else uses.
+const NAMESPACE_AGAIN: Duration = Duration::from_secs(5);
+
 pub(super) struct Rounds<'a> {
     pub(super) stores: &'a Stores<'a>,
     pub(super) inputs: &'a Inputs<'a>,
@@ -326,7 +329,38 @@ impl Rounds<'_> {
                 Unadmitted::Withdrawn | Unadmitted::NotListed(_) => Next::Done,
             });
         }
+        Box::pin(self.check_namespace(&verified)).await?;
         Ok(verified)
+    }
+
+    /// Refuses a workload whose namespace somebody else uses, before any step reads or writes there.
+    async fn check_namespace(&self, verified: &Verified<'_>) -> Result<(), Next> {
+        let (key, name) = (verified.key(), &verified.consent().namespace);
+        let is_inside = self.stores.workloads.with(key, |state| {
+            let record = state.record.as_ref().filter(|record| record.prepared)?;
+            record
+                .objects
+                .keys()
+                .any(|id| id.namespace == *name)
+                .then_some(())
+        });
+        // The application of a source is in its namespace already.
+        if is_inside.is_some() || verified.spec().has_source_in(&self.stores.cluster.member) {
+            return Ok(());
+        }
+        let checked = self.host.namespaces.check(self.stores.client, verified);
+        let Err(error) = checked.await else {
+            return Ok(());
+        };
+        let mut findings = Findings::default();
+        findings.refuse(format!("Namespace '{name}'"), &error);
+        if !findings.transient {
+            self.copies.learn(key, Vec::new(), None);
+        }
+        self.reporter
+            .applied(key, verified.placement(), &findings, Vec::new())
+            .await;
+        Err(findings.next(false).sooner(Next::After(NAMESPACE_AGAIN)))
     }
 
     /// Reports a placement that failed its verification.

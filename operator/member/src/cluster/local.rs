@@ -1,6 +1,6 @@
 //! The objects of Hanse's own kinds in the local API server, each kind kept up to date by one shared watch.
 
-use hanse_crds::{FederatedWorkload, Federation, HostingPolicy, Member};
+use hanse_crds::{FederatedWorkload, Federation, Member, policy::WholePolicy};
 use kube::{Api, core::DeserializeGuard};
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +22,7 @@ pub struct Local {
     #[doc(hidden)]
     pub members: Watched<Member>,
     #[doc(hidden)]
-    pub policies: Watched<HostingPolicy>,
+    pub policies: Watched<WholePolicy>,
     #[doc(hidden)]
     pub federations: Watched<Federation>,
 }

@@ -11,7 +11,6 @@ use std::{
 
 use hanse_core::{
     gateway::{Addressing, Admitted, Forward, ListenPorts, Table, View},
-    grant::guest_namespace,
     workload::GATEWAY_LABEL,
 };
 use hanse_crds::names;
@@ -202,15 +201,15 @@ impl<'a> Rounds<'a> {
         result
     }
 
-    /// Refuses a guest's namespace that Hanse did not make for this guest.
+    /// Refuses a namespace that Hanse has made for another owner, and a namespace of the host that no grant gives to this guest.
     async fn check_namespace(&self, namespace: &str, view: &View) -> Result<(), CallError> {
         let found =
             bounded(Api::<Namespace>::all(self.cluster.client.clone()).get(namespace)).await?;
-        let is_guests = view
-            .services
-            .values()
-            .any(|it| guest_namespace(&it.workload) == namespace);
-        if is_guests && label(&found, names::GUEST_LABEL) != Some(view.tenant.owner.as_str()) {
+        let is_allowed = match label(&found, names::GUEST_LABEL) {
+            Some(guest) => guest == view.tenant.owner.as_str(),
+            None => self.views.may_use_hosts(&view.tenant, namespace),
+        };
+        if !is_allowed {
             let message = "the namespace was not made for this guest".to_owned();
             return Err(CallError::Refused { code: 403, message });
         }

@@ -73,6 +73,12 @@ impl<'a> Views<'a> {
         grants.is_none_or(|it| self.namespace_of(tenant, &it).as_deref() == Some(namespace))
     }
 
+    /// Whether `tenant` may be in a `namespace` that the host has made.
+    pub(super) fn may_use_hosts(&self, tenant: &Tenant, namespace: &str) -> bool {
+        let grants = self.terms.grants.borrow().clone().unwrap_or_default();
+        tenant.owner == self.cluster.owner || tenant.is_given(namespace, &grants)
+    }
+
     fn namespace_of(&self, tenant: &Tenant, grants: &[Grant]) -> Option<String> {
         tenant.gateway_namespace(&self.cluster.owner, grants)
     }

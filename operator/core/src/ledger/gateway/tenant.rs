@@ -6,7 +6,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    grant::{Grant, terms},
+    grant::{Grant, guest_namespace, terms},
     id::{MemberName, Namespace, ObjectName, OwnerName, ParseIdError, WorkloadKey, text_form},
     state::State,
 };
@@ -58,6 +58,23 @@ impl Tenant {
             .iter()
             .find(|it| it.limits.gateway && it.is_about(&key))?;
         Some(terms(grant, &key).namespace)
+    }
+
+    /// Its namespace in a host whose grant neither keeps its name nor names another namespace.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn renamed(&self) -> String {
+        guest_namespace(&self.first_key())
+    }
+
+    /// Whether one of the `grants` gives it the host's own `namespace`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_given(&self, namespace: &str, grants: &[Grant]) -> bool {
+        let key = self.first_key();
+        let own = grants.iter().filter(|grant| grant.is_about(&key));
+        own.filter_map(|grant| grant.host_namespace.as_ref())
+            .any(|given| given.as_str() == namespace)
     }
 
     fn first_key(&self) -> WorkloadKey {

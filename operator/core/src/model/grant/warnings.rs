@@ -9,7 +9,7 @@ use crate::workload::GroupKind;
 /// The warnings about a grant. A limit counts as open only if a granted kind can use it.
 #[must_use]
 pub fn warnings(grant: &Grant, rules: &HostRules) -> Vec<String> {
-    let has = |test: fn(&GroupKind) -> bool| grant.kinds.iter().any(test);
+    let has = |test: fn(&GroupKind) -> bool| grant.object_kinds().any(test);
     let pods = has(GroupKind::has_pods);
     let services = has(|kind| kind.group.is_empty() && kind.kind == "Service");
     let (is_made, quota) = (grant.host_namespace.is_none(), &grant.limits.quota);
@@ -61,8 +61,7 @@ pub fn warnings(grant: &Grant, rules: &HostRules) -> Vec<String> {
     }
     warnings.extend(
         grant
-            .kinds
-            .iter()
+            .object_kinds()
             .filter_map(|kind| Some(format!("allows {kind}, {}", risk(kind)?))),
     );
     warnings

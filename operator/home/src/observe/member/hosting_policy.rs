@@ -4,19 +4,22 @@
 //! own enforcement ([`Terms`](hanse_operator_member::cluster::terms::Terms)), and through the ledger to the planner. The first never waits for the
 //! second. Nothing is published until the watch has read the first list.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use hanse_core::{
     command::Command,
+    data::Role,
+    gateway::Tenant,
     grant::{
         Egress, Grant, GrantedNamespaces, Grantee, GuestLimits, HostRules, Hosting, PodSecurity,
         Visibility, warnings,
     },
     id::ParseIdError,
+    slice::Slice,
     state::Outcome,
     workload::GroupKind,
 };
-use hanse_crds::{Grant as WrittenGrant, HostingPolicy, PodSecurity as WrittenLevel};
+use hanse_crds::{Grant as WrittenGrant, PodSecurity as WrittenLevel, policy::WholePolicy};
 use hanse_operator_member::{
     cluster::{
         terms::{Publication, TermsSender},
@@ -30,30 +33,60 @@ use tokio_util::sync::CancellationToken;
 use crate::observe::{
     PROPOSE_AGAIN,
     level::{changes, level},
+    workloads::guest_namespaces::GuestNamespaces,
 };
 
 /// Observes until `stop`.
 pub(in crate::observe) async fn run(
     uplink: &Uplink,
-    policies: &Watched<HostingPolicy>,
+    policies: &Watched<WholePolicy>,
+    guests: &GuestNamespaces,
     terms: &TermsSender,
     stop: &CancellationToken,
 ) {
     let observe = async {
         tokio::join!(
-            collect(policies, terms),
+            collect(uplink, policies, guests, terms),
             publish(uplink, terms.grants().subscribe(), terms.publication())
         )
     };
     stop.run_until_cancelled(observe).await;
 }
 
-async fn collect(policies: &Watched<HostingPolicy>, terms: &TermsSender) {
+async fn collect(
+    uplink: &Uplink,
+    policies: &Watched<WholePolicy>,
+    guests: &GuestNamespaces,
+    terms: &TermsSender,
+) {
     policies.completed().await;
-    let mut version = policies.version();
+    let (mut version, mut namespaces) = (policies.version(), guests.version());
+    let (mut slices, mut moved) = (uplink.slice(), BTreeSet::new());
     loop {
         version.borrow_and_update();
-        let hosting = hosting(policies);
+        namespaces.borrow_and_update();
+        let mut hosting = hosting(policies);
+        let kept = kept_names(&hosting);
+        if !kept.is_empty() {
+            guests.completed().await;
+        }
+        // A guest whose new namespace is deleted must not return to the outdated claims in its old namespace.
+        moved.retain(|it| kept.contains(it));
+        moved.extend(
+            kept.iter()
+                .filter(|it| guests.is_of(it.namespace.as_str(), &it.owner))
+                .cloned(),
+        );
+        let unmoved = kept.difference(&moved);
+        let renamed: Vec<_> = unmoved
+            .filter(|it| guests.is_of(&it.renamed(), &it.owner))
+            .collect();
+        let slice = slices.borrow_and_update().clone();
+        for tenant in renamed.iter().filter(|it| may_run(it, slice.as_deref())) {
+            for (grant, _) in &mut hosting.grants {
+                grant.rename(&tenant.owner, &tenant.namespace);
+            }
+        }
         let all: Vec<_> = hosting
             .grants
             .iter()
@@ -70,10 +103,35 @@ async fn collect(policies: &Watched<HostingPolicy>, terms: &TermsSender) {
             }
             changed
         });
-        if version.changed().await.is_err() {
+        let changed = tokio::select! {
+            biased;
+            changed = version.changed() => changed,
+            changed = namespaces.changed(), if !kept.is_empty() => changed,
+            changed = slices.changed(), if !renamed.is_empty() => changed,
+        };
+        if changed.is_err() {
             return;
         }
     }
+}
+
+fn kept_names(hosting: &Hosting) -> BTreeSet<Tenant> {
+    let kept = hosting.grants.iter().flat_map(|(it, _)| it.kept_names());
+    kept.map(|(owner, namespace)| Tenant {
+        owner: owner.clone(),
+        namespace,
+    })
+    .collect()
+}
+
+/// Whether a workload of the tenant may run here, or has writes that no other member has. Its claims cannot move to another namespace, so it keeps the namespace that it has.
+fn may_run(tenant: &Tenant, slice: Option<&Slice>) -> bool {
+    slice.is_none_or(|slice| {
+        let mut placements = tenant.rows(&slice.placements);
+        placements.any(|(_, placement)| {
+            !placement.prepared || !matches!(placement.role, None | Some(Role::Follower { .. }))
+        })
+    })
 }
 
 /// One grant of one policy.
@@ -88,14 +146,14 @@ pub(crate) struct NamedGrant {
 
 /// All grants of this cluster, in the order in which they are evaluated: by the names of the policies, and within a
 /// policy as written. A policy that cannot be read grants nothing.
-pub(crate) fn named_grants(policies: &Watched<HostingPolicy>) -> Vec<NamedGrant> {
+pub(crate) fn named_grants(policies: &Watched<WholePolicy>) -> Vec<NamedGrant> {
     let mut all = Vec::new();
     for ((_, name), policy) in policies.all() {
         let Ok(policy) = policy else { continue };
         let Ok(grants) = grants_of(&policy) else {
             continue;
         };
-        let names = policy.spec.grant_names();
+        let names = policy.policy.spec.grant_names();
         all.extend(
             grants
                 .into_iter()
@@ -110,7 +168,7 @@ pub(crate) fn named_grants(policies: &Watched<HostingPolicy>) -> Vec<NamedGrant>
     all
 }
 
-fn hosting(policies: &Watched<HostingPolicy>) -> Hosting {
+fn hosting(policies: &Watched<WholePolicy>) -> Hosting {
     let mut hosting = Hosting::default();
     for ((_, name), policy) in policies.all() {
         match policy
@@ -176,14 +234,28 @@ async fn publish(
 }
 
 /// The grants of one policy.
-pub(crate) fn grants_of(policy: &HostingPolicy) -> Result<Vec<Grant>, ParseIdError> {
-    policy.spec.grants.iter().map(grant_of).collect()
+pub(crate) fn grants_of(policy: &WholePolicy) -> Result<Vec<Grant>, ParseIdError> {
+    let mut grants = Vec::new();
+    for (written, kept) in policy
+        .policy
+        .spec
+        .grants
+        .iter()
+        .zip(&policy.kept_namespaces)
+    {
+        let mut grant = grant_of(written)?;
+        for namespace in kept {
+            grant.keep_name(&namespace.parse()?);
+        }
+        grants.push(grant);
+    }
+    Ok(grants)
 }
 
 /// The warnings about the grants of a policy.
-pub(crate) fn warnings_of(policy: &HostingPolicy) -> Vec<String> {
+pub(crate) fn warnings_of(policy: &WholePolicy) -> Vec<String> {
     let grants = grants_with_rules(policy).unwrap_or_default();
-    let named = grants.iter().zip(policy.spec.grant_names());
+    let named = grants.iter().zip(policy.policy.spec.grant_names());
     named
         .flat_map(|((grant, rules), name)| {
             let found = warnings(grant, rules).into_iter();
@@ -192,11 +264,9 @@ pub(crate) fn warnings_of(policy: &HostingPolicy) -> Vec<String> {
         .collect()
 }
 
-fn grants_with_rules(policy: &HostingPolicy) -> Result<Vec<(Grant, HostRules)>, ParseIdError> {
-    let written = policy.spec.grants.iter();
-    written
-        .map(|grant| Ok((grant_of(grant)?, rules_of(grant))))
-        .collect()
+fn grants_with_rules(policy: &WholePolicy) -> Result<Vec<(Grant, HostRules)>, ParseIdError> {
+    let rules = policy.policy.spec.grants.iter().map(rules_of);
+    Ok(grants_of(policy)?.into_iter().zip(rules).collect())
 }
 
 fn rules_of(written: &WrittenGrant) -> HostRules {
@@ -274,13 +344,11 @@ fn grant_of(written: &WrittenGrant) -> Result<Grant, ParseIdError> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
-    use hanse_crds::{GrantedKind, HostingPolicySpec};
+    use hanse_crds::{GrantedKind, HostingPolicy, HostingPolicySpec};
 
     use super::*;
 
-    fn policy(owner: &str, namespaces: &[&str], namespace: Option<&str>) -> HostingPolicy {
+    fn policy(owner: &str, namespaces: &[&str], namespace: Option<&str>) -> WholePolicy {
         let grant = WrittenGrant {
             name: "guests".into(),
             owner: owner.into(),
@@ -295,12 +363,9 @@ mod tests {
             egress: hanse_crds::Egress::Any,
             ..WrittenGrant::default()
         };
-        HostingPolicy::new(
-            "guests",
-            HostingPolicySpec {
-                grants: vec![grant],
-            },
-        )
+        let grants = vec![grant];
+        let policy = HostingPolicy::new("guests", HostingPolicySpec { grants });
+        serde_json::json!(policy).try_into().unwrap()
     }
 
     fn granted(grantee: Grantee, namespaces: GrantedNamespaces, host: Option<&str>) -> Grant {
@@ -326,10 +391,10 @@ mod tests {
     fn the_rules_of_the_host_do_not_change_the_published_grant() {
         let open = policy("acme", &["shop"], Some("guests"));
         let mut limited = open.clone();
-        limited.spec.grants[0].max_node_ports = Some(0);
-        limited.spec.grants[0].notice_period = Some("2m".into());
+        limited.policy.spec.grants[0].max_node_ports = Some(0);
+        limited.policy.spec.grants[0].notice_period = Some("2m".into());
         assert_eq!(grants_of(&limited), grants_of(&open));
-        let rules = rules_of(&limited.spec.grants[0]);
+        let rules = rules_of(&limited.policy.spec.grants[0]);
         assert_eq!(
             (rules.max_node_ports, rules.notice_seconds),
             (Some(0), Some(120))

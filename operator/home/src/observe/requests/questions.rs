@@ -14,7 +14,9 @@ use hanse_core::{
     statement::Statement,
     workload::WorkloadSpec,
 };
-use hanse_crds::{FederatedWorkload, HostingPolicy, Inspection, Loss, Member, Question, names};
+use hanse_crds::{
+    FederatedWorkload, Inspection, Loss, Member, Question, names, policy::WholePolicy,
+};
 use hanse_operator_member::{
     cluster::{
         CallError, Cluster,
@@ -336,7 +338,7 @@ fn applied(owner: &OwnerName, objects: &[Value], known: &Known<'_>) -> Result<Ve
     for object in objects {
         match object["kind"].as_str() {
             Some("HostingPolicy") => {
-                let policy: HostingPolicy = parsed(object)?;
+                let policy: WholePolicy = parsed(object)?;
                 grants.extend(grants_of(&policy).map_err(|error| error.to_string())?);
             }
             Some("Member") => changes.push(added(owner, &parsed(object)?)?),

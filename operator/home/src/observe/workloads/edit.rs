@@ -237,6 +237,8 @@ pub(super) enum Plan {
     Execute(Decision),
     /// Report the host name at this position in `traffic`, and retry: a member may still publish its zone.
     RefuseName(usize),
+    /// Retry: a guest has the name of the namespace here, and must not read a copy of the workload.
+    AwaitNamespace,
     GitOps(Action),
     /// Fill in [`Facts::version`], and decide again.
     FindVersion,
@@ -305,6 +307,7 @@ fn screen(facts: &Facts<'_>, decision: Decision) -> Plan {
                 ),
             })
         }
+        (Decision::Mirror, Some(_), _) => Plan::AwaitNamespace,
         (Decision::Put { .. }, None, Some(number)) => Plan::RefuseName(number),
         (Decision::Overrule { base }, ..) => overrule(facts, base),
         (decision, ..) => Plan::Execute(decision),

@@ -1,5 +1,6 @@
 //! The namespaces of guests. A `FederatedWorkload` in such a namespace does not speak for this cluster's owner.
 
+use hanse_core::id::OwnerName;
 use hanse_crds::names;
 use hanse_operator_member::cluster::{
     agenda::Agenda,
@@ -8,22 +9,23 @@ use hanse_operator_member::cluster::{
     watching,
 };
 use k8s_openapi::api::core::v1::Namespace;
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt as _};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// Watched, so that an edit costs no extra call.
 #[derive(Default)]
-pub(super) struct GuestNamespaces(Watched<Namespace>);
+pub(in crate::observe) struct GuestNamespaces(Watched<Namespace>);
 
 impl GuestNamespaces {
     /// Watches until `stop`.
-    pub(super) async fn keep(&self, client: &Client, stop: &CancellationToken) {
+    pub(in crate::observe) async fn keep(&self, client: &Client, stop: &CancellationToken) {
         let labelled = watching().labels(names::GUEST_LABEL);
         Box::pin(self.0.keep(Api::all(client.clone()), labelled, stop)).await;
     }
 
     /// Waits for the first list.
-    pub(super) async fn completed(&self) {
+    pub(in crate::observe) async fn completed(&self) {
         self.0.completed().await;
     }
 
@@ -47,6 +49,20 @@ impl GuestNamespaces {
             }
             before = now;
         }
+    }
+
+    /// Changes with each of these namespaces.
+    pub(in crate::observe) fn version(&self) -> watch::Receiver<u64> {
+        self.0.version()
+    }
+
+    /// Whether `namespace` was made for the guests of `owner`.
+    pub(in crate::observe) fn is_of(&self, namespace: &str, owner: &OwnerName) -> bool {
+        let found = self.0.get(&(String::new(), namespace.to_owned()));
+        found.and_then(Result::ok).is_some_and(|found| {
+            let label = found.labels().get(names::GUEST_LABEL);
+            label.is_some_and(|guest| guest == owner.as_str())
+        })
     }
 
     /// Whether this namespace belongs to a guest.

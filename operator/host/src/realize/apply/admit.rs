@@ -251,17 +251,14 @@ impl Round<'_> {
         let cluster = self.stores.cluster;
         let namespaces = self.host.namespaces;
         let _kept = namespaces.keep().await;
-        let client = self.stores.client;
         let consent = self.verified.consent();
         let subject = || format!("Namespace '{}'", consent.namespace);
-        let ours = namespaces.check(client, consent).await;
-        let ours = ours.map_err(|error| (subject(), error))?;
-        if ours && consent.pod_security.is_some() && self.inventory.made_namespace.is_none() {
+        if consent.pod_security.is_some() {
             self.inventory.made_namespace = Some(consent.namespace.clone());
         }
         self.write_inventory().await?;
         namespaces
-            .make(cluster, self.verified, ours, self.guest_has_fences())
+            .make(cluster, self.verified, self.guest_has_fences())
             .await
             .map_err(|error| (subject(), error))
     }

@@ -37,7 +37,7 @@ impl Host<'_> {
             done,
             ..
         } = built;
-        let usable = self.namespaces.check(client, verified.consent()).await;
+        let usable = self.namespaces.check(client, &verified).await;
         usable.map_err(|error| format!("Namespace '{}': {error}", verified.consent().namespace))?;
         let inventory = verified.take_inventory();
         let mut removed = inventory.objects.clone();

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use hanse_core::grant::Consent;
+use hanse_core::{grant::Consent, id::WorkloadKey};
 use hanse_crds::names;
 use hanse_operator_member::cluster::{
     CallError, Cluster, applying, bounded, creating, merging, optional,
@@ -43,8 +43,48 @@ type Applied = (Value, Option<Limits>);
 #[derive(Debug)]
 struct Fresh {
     applied: Applied,
-    ours: bool,
+    user: User,
     since: Instant,
+}
+
+/// The user of a namespace's name.
+#[derive(Debug, Clone, PartialEq)]
+enum User {
+    /// The namespace does not exist.
+    Nobody,
+    /// The namespace was made for the guests of this owner.
+    Guest(String),
+    Host,
+}
+
+impl User {
+    async fn of(client: &Client, name: &str) -> Result<Self, CallError> {
+        let Some(found) = optional(api(client).get(name)).await? else {
+            return Ok(Self::Nobody);
+        };
+        let guest = found.labels().get(names::GUEST_LABEL).cloned();
+        Ok(guest.map_or(Self::Host, Self::Guest))
+    }
+
+    /// Refuses the namespace of another owner's guests. Refuses the host's namespace if Hanse is to guard it: the limits of the grant would
+    /// not hold there.
+    fn admit(&self, key: &WorkloadKey, consent: &Consent) -> Result<(), CallError> {
+        let (label, owner) = (names::GUEST_LABEL, &key.owner);
+        let message = match self {
+            Self::Guest(guest) if guest != owner.as_str() => {
+                "the name is in use for another owner's workloads; ask the host to delete that namespace, or use another name".to_owned()
+            }
+            Self::Host if consent.pod_security.is_none() => return Ok(()),
+            Self::Host if consent.namespace == key.namespace.as_str() => {
+                "the name is in use in this host; ask the host to delete its namespace, or to take the name out of `keepNamespaces`".to_owned()
+            }
+            Self::Host => format!(
+                "the namespace exists and was not made for a guest; ask the host to label it `{label}={owner}` or to delete it"
+            ),
+            Self::Nobody | Self::Guest(_) => return Ok(()),
+        };
+        Err(CallError::Refused { code: 403, message })
+    }
 }
 
 impl Namespaces {
@@ -65,40 +105,27 @@ impl Namespaces {
         self.fresh.lock().remove(name);
     }
 
-    /// Whether the namespace of a consent is Hanse's. Refuses a guest's namespace that is not: the limits of the grant would not hold there.
+    /// Refuses a namespace that the workload may not enter.
     pub(crate) async fn check(
         &self,
         client: &Client,
-        consent: &Consent,
-    ) -> Result<bool, CallError> {
-        let ours = self.is_ours(client, &consent.namespace).await?;
-        if ours || consent.pod_security.is_none() {
-            return Ok(ours);
-        }
-        let label = names::GUEST_LABEL;
-        let message = format!(
-            "the namespace exists and was not made for a guest; ask the host to label it `{label}=<guest owner>` or to delete it"
-        );
-        Err(CallError::Refused { code: 403, message })
-    }
-
-    /// Whether it does not exist yet or was made by Hanse.
-    async fn is_ours(&self, client: &Client, name: &str) -> Result<bool, CallError> {
-        if let Some(ours) = self.fresh(name, |fresh| fresh.ours) {
-            return Ok(ours);
-        }
-        let found = optional(api(client).get(name)).await?;
-        Ok(found.is_none_or(|found| is_marked(&found)))
+        verified: &Verified<'_>,
+    ) -> Result<(), CallError> {
+        let consent = verified.consent();
+        let user = match self.fresh(&consent.namespace, |fresh| fresh.user.clone()) {
+            Some(user) => user,
+            None => User::of(client, &consent.namespace).await?,
+        };
+        user.admit(verified.key(), consent)
     }
 
     /// Makes the namespace of a placement. The namespace of the host's own owner only has to exist. The namespace of a
-    /// guest, if it is `ours`, is labelled with the pod security level of its grant, and gets the limits in that. A namespace
+    /// guest is labelled with the pod security level of its grant, and gets the limits in that. A namespace
     /// that somebody else made keeps its labels.
     pub(crate) async fn make(
         &self,
         cluster: &Cluster,
         verified: &Verified<'_>,
-        ours: bool,
         has_fences: bool,
     ) -> Result<(), CallError> {
         let (owner, consent) = (&verified.key().owner, verified.consent());
@@ -106,7 +133,7 @@ impl Namespaces {
         let mut namespace =
             json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
         let mut limits = None;
-        if let Some(level) = consent.pod_security.filter(|_| ours) {
+        if let Some(level) = consent.pod_security {
             let operators = has_fences.then_some(cluster.namespace.as_str());
             let networks = &cluster.isolation.cluster_networks;
             let limits = limits.insert(Limits::of(&consent.limits, operators, networks));
@@ -122,16 +149,17 @@ impl Namespaces {
         }
         let applied = (namespace, limits);
         if self.fresh(name, |fresh| fresh.applied == applied) == Some(true) {
-            return Ok(());
+            return self.check(client, verified).await;
         }
         let (namespace, limits) = &applied;
+        let user = create_or_find(client, namespace).await?;
+        user.admit(verified.key(), consent)?;
+        // To apply another namespace would take away the labels that a workload has given it.
         if let Some(limits) = limits {
             bounded(api(client).patch(name, &applying(), &Patch::Apply(namespace))).await?;
             limits.apply(client, consent).await?;
-        } else {
-            make_plain(client, name).await?;
         }
-        self.note(name, applied, ours);
+        self.note(name, applied, user);
         Ok(())
     }
 
@@ -143,29 +171,30 @@ impl Namespaces {
         known.map(look)
     }
 
-    fn note(&self, name: &str, applied: Applied, ours: bool) {
+    fn note(&self, name: &str, applied: Applied, user: User) {
         let since = Instant::now();
         let mut fresh = self.fresh.lock();
         fresh.retain(|_, known| known.since.elapsed() < FRESH);
         let known = Fresh {
             applied,
-            ours,
+            user,
             since,
         };
         fresh.insert(name.to_owned(), known);
     }
 }
 
-/// Makes a namespace if there is none. To apply it would take away the labels that a workload has given it.
-async fn make_plain(client: &Client, name: &str) -> Result<(), CallError> {
-    // An admission policy may refuse even to ask for one that exists.
-    if optional(api(client).get_metadata(name)).await?.is_some() {
-        return Ok(());
+/// Creates the namespace if there is none, and returns its user. Of two owners that want a name at once, only one can create it.
+async fn create_or_find(client: &Client, namespace: &Value) -> Result<User, CallError> {
+    let namespace: Namespace = serde_json::from_value(namespace.clone()).unwrap_or_default();
+    let name = namespace.name_any();
+    // An admission policy may refuse even to ask for a namespace that exists.
+    let user = User::of(client, &name).await?;
+    if user != User::Nobody {
+        return Ok(user);
     }
-    let mut namespace = Namespace::default();
-    namespace.metadata.name = Some(name.to_owned());
     match bounded(api(client).create(&creating(), &namespace)).await {
-        Ok(_) | Err(CallError::Conflict) => Ok(()),
+        Ok(_) | Err(CallError::Conflict) => User::of(client, &name).await,
         Err(error) => Err(error),
     }
 }
@@ -230,8 +259,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_namespace_is_known_until_it_is_forgotten_removed_or_older_than_half_a_minute() {
         let namespaces = Namespaces::default();
-        let known = || namespaces.fresh("acme--shop", |fresh| fresh.ours);
-        let note = || namespaces.note("acme--shop", (json!({}), None), true);
+        let known = || namespaces.fresh("acme--shop", |fresh| fresh.user == User::Host);
+        let note = || namespaces.note("acme--shop", (json!({}), None), User::Host);
         assert_eq!(known(), None);
         note();
         assert_eq!(known(), Some(true));

@@ -245,6 +245,15 @@ fn what_this_process_wrote_is_used_before_the_watch_shows_it() {
 }
 
 #[test]
+fn no_workload_is_mirrored_into_the_namespace_of_a_guest() {
+    let plan = planned(&object(1, None), Some(&owned(5, 1)), |facts| {
+        facts.object = None;
+        facts.guest_namespace = Some("shop");
+    });
+    assert_eq!(plan, Plan::AwaitNamespace);
+}
+
+#[test]
 fn a_workload_of_another_cluster_is_mirrored() {
     assert_eq!(decided(None, Some(&owned(5, 1)), 20), Decision::Mirror);
     assert_eq!(decided(None, Some(&removing(true)), 20), Decision::Settled);
