@@ -246,3 +246,7 @@ mod tests {
         assert_eq!(condition.message, "ü".repeat(Condition::MAX_MESSAGE_CHARS));
     }
 }
+
+/// Reason of `Protected`: a host gives the workload another namespace, and the name reaches its pods. For a workload of an earlier
+/// release, the condition stays true.
+pub const NAMESPACE_RENAMED: &str = "NamespaceRenamed";

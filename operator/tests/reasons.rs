@@ -10,8 +10,8 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use hanse_crds::condition::{
-    COPY_KEPT, DATA_LOST, LEFT_BEHIND, RECOVERING, RESTORING, SOURCE_NOT_CAPTURED,
-    SOURCE_UPGRADING, TERMS_PENDING, UNPREPARED, WRITES_SET_ASIDE,
+    COPY_KEPT, DATA_LOST, LEFT_BEHIND, NAMESPACE_RENAMED, RECOVERING, RESTORING,
+    SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TERMS_PENDING, UNPREPARED, WRITES_SET_ASIDE,
 };
 
 fn read(path: &str) -> String {
@@ -81,6 +81,7 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
             COPY_KEPT,
             DATA_LOST,
             LEFT_BEHIND,
+            NAMESPACE_RENAMED,
             RECOVERING,
             RESTORING,
             SOURCE_NOT_CAPTURED,

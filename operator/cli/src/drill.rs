@@ -14,7 +14,7 @@ use hanse_core::{
 };
 use hanse_crds::{
     ConditionStatus, FederatedWorkloadStatus, PlacementState,
-    condition::{LEFT_BEHIND, PROTECTED, READY, SURVIVABLE},
+    condition::{LEFT_BEHIND, NAMESPACE_RENAMED, PROTECTED, READY, SURVIVABLE},
     names::ROLLOUT_ANNOTATION,
 };
 use kube::Client;
@@ -95,7 +95,7 @@ pub(crate) async fn run(
         .status
         .conditions
         .iter()
-        .filter(|row| row.reason == LEFT_BEHIND)
+        .filter(|row| DRILLED_RISKS.contains(&&*row.reason))
     {
         streams.explain(&format!("warning: {}\n", clean(&lack.message)))?;
     }
@@ -124,6 +124,9 @@ pub(crate) async fn run(
     report.verdict()
 }
 
+/// The reasons of `Protected` under which a drill shows how the application fares.
+const DRILLED_RISKS: [&str; 2] = [LEFT_BEHIND, NAMESPACE_RENAMED];
+
 fn holds(status: &FederatedWorkloadStatus, condition: &str) -> Result<(), String> {
     let mut conditions = status.conditions.iter();
     match conditions.find(|row| row.type_ == condition) {
@@ -137,9 +140,9 @@ fn holds(status: &FederatedWorkloadStatus, condition: &str) -> Result<(), String
 fn choose_host(status: &FederatedWorkloadStatus, asked: Option<&str>) -> Result<String, String> {
     holds(status, READY)?;
     holds(status, SURVIVABLE)?;
-    // A drill shows how the application fares without the objects that stay behind. It must not start an old version.
+    // A drill must not start an old version.
     let protected = status.conditions.iter().find(|row| row.type_ == PROTECTED);
-    if protected.is_some_and(|row| row.reason != LEFT_BEHIND) {
+    if protected.is_some_and(|row| !DRILLED_RISKS.contains(&&*row.reason)) {
         holds(status, PROTECTED)?;
     }
     let hosts = status

@@ -15,7 +15,9 @@ use hanse_core::{
     exported::{claim_stems, is_claim_of, kept, leave_out, maker, remove_empty},
     id::{ObjectName, OwnerName},
     jurisdiction::MAX_DOMICILE,
-    workload::{Departure, ENDPOINTS_ANNOTATION, MAX_OWNERS, Manifest, Mode, STOP_ANNOTATION},
+    workload::{
+        Departure, ENDPOINTS_ANNOTATION, MAX_OWNERS, Manifest, Mode, STOP_ANNOTATION, WorkloadSpec,
+    },
 };
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -236,6 +238,10 @@ fn wrapped(input: &mut Input, wrap: &Wrap, namespace: Option<&str>) -> Result<Ve
             workload["spec"]["placement"][*field] = json!(names);
         }
     }
+    if wrap.owners.as_ref().is_none_or(|owners| !owners.is_empty()) {
+        let notes = workloads.iter().filter_map(rename_obstacle);
+        input.notes.extend(notes);
+    }
     if workloads
         .iter()
         .any(|it| it.to_string().len() > CLIENT_SIDE_BYTES)
@@ -243,6 +249,18 @@ fn wrapped(input: &mut Input, wrap: &Wrap, namespace: Option<&str>) -> Result<Ve
         input.notes.push("a workload is larger than 256 KiB, the limit of kubectl's annotation: use `kubectl apply --server-side`".to_owned());
     }
     Ok([plain, workloads].concat())
+}
+
+/// The note about a workload that may not work in a renamed namespace.
+fn rename_obstacle(workload: &Value) -> Option<String> {
+    let (metadata, manifests) = (&workload["metadata"], &workload["spec"]["manifests"]);
+    let draft = json!({"manifests": manifests, "placement": {"mode": "Divided"}});
+    let draft: WorkloadSpec = serde_json::from_value(draft).ok()?;
+    let namespace = metadata["namespace"].as_str().unwrap_or("NAMESPACE");
+    let bound = draft.bound_to_namespace(namespace);
+    let advice = draft.rename_advice(namespace, &bound);
+    (!bound.is_empty())
+        .then(|| format!("another owner's cluster renames the namespace, and {advice}"))
 }
 
 /// The workloads of `chart`, with the main workload last.

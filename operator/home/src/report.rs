@@ -35,6 +35,7 @@ mod policy;
 mod profiles;
 mod refused;
 mod remedies;
+mod rename;
 mod reporter;
 mod rollout;
 mod source;

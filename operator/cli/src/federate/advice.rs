@@ -277,6 +277,13 @@ fn obstacles(
             lines.push("With fewer than three voters, the loss of the wrong cluster moves nothing: add a witness (docs/installation/witness.md).".to_owned());
         }
     }
+    let bound = draft.bound_to_namespace(&setting.namespace);
+    if !partners.is_empty() && !bound.is_empty() {
+        let advice = draft.rename_advice(&setting.namespace, &bound);
+        lines.push(clean(&format!(
+            "Another owner renames the namespace unless it has the grant below, and {advice}."
+        )));
+    }
     for budget in found.tight_budgets.iter().filter(|_| draft.has_fences()) {
         lines.push(format!("{budget} allows no eviction now. If that lasts, delete its pods yourself once the status asks for it."));
     }

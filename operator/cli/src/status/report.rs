@@ -5,8 +5,8 @@ use hanse_crds::{
     FederatedWorkload, Fencing, Lease, Member, PlacementMode, PlacementState, PlacementStatus,
     RolloutPhase, RolloutStatus, StandbyStatus, Survives,
     condition::{
-        COMPLIANT, DELETED_ELSEWHERE, PLACED, PROGRESSING, PROTECTED, READY, RECOVERING, STALLED,
-        SURVIVABLE,
+        COMPLIANT, DELETED_ELSEWHERE, NAMESPACE_RENAMED, PLACED, PROGRESSING, PROTECTED, READY,
+        RECOVERING, STALLED, SURVIVABLE,
     },
 };
 use k8s_openapi::{
@@ -83,6 +83,9 @@ pub(crate) struct WorkloadRow {
     /// Whether its volumes are copied while the application writes.
     #[serde(skip)]
     pub(super) has_live_copies: bool,
+    /// The warning about a renamed namespace that does not count against its protection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) renamed: Option<String>,
     /// The condition that says most about why it is not healthy.
     pub(super) because: Option<Because>,
     pub(crate) placements: Vec<PlacementStatus>,
@@ -261,6 +264,9 @@ impl WorkloadRow {
                 )
             });
         let at_risk = lacks_copy.or_else(|| pin_of(workload)).or(at_risk);
+        let renamed = protected
+            .filter(|it| it.status == ConditionStatus::True && it.reason == NAMESPACE_RENAMED)
+            .map(|it| clean(&it.message));
         let protected = protected.map(|it| it.status == ConditionStatus::True);
         let generation = workload.metadata.generation;
         let (asked, has) = (workload.spec.failover.standby, status.standbys.len());
@@ -275,6 +281,7 @@ impl WorkloadRow {
                 Safety::Failing
             },
             lacks_standbys: lacks,
+            renamed,
             has_live_copies: status.data.is_some_and(|data| data.consistency == "Live"),
             namespace: workload.namespace().unwrap_or_default(),
             name: workload.name_any(),

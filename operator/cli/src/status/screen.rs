@@ -246,6 +246,7 @@ fn workloads(rows: &[WorkloadRow], paint: Paint) -> String {
 
 fn remarks(row: &WorkloadRow, paint: Paint) -> String {
     let mut remarks = Vec::new();
+    remarks.extend(row.renamed.iter().map(|why| format!("Warning: {why}")));
     if row.has_live_copies {
         remarks.push("Its copies are Live, so the copy of a database may not open".to_owned());
     }

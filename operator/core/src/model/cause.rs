@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub enum Cause {
+    /// The workload has another namespace in this host, and the name reaches its pods. A ready host reports this too.
+    RenamedNamespace = -2,
     /// A claim of the primary or of a follower was deleted or replaced in the source. The released variants keep their numbers.
     LostData = -1,
     /// A job waits in the host's Kueue, or in its owner's queue for room.

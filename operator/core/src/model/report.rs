@@ -56,7 +56,7 @@ pub struct PlacementReport {
     pub scaled_by: Option<String>,
     /// The object that is furthest from ready, and why; empty when all are ready. At most 1,024 characters.
     pub message: String,
-    /// The causes that the message names. A host that is ready, or below level 5, sends none.
+    /// The causes that the message names. A host below level 5 sends none.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub causes: BTreeSet<Cause>,
     /// The addresses for `spec.traffic`.

@@ -267,6 +267,9 @@ pub struct Records {
     /// The members that were told to keep their copies at its deletion.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub keepers: BTreeSet<MemberName>,
+    /// Whether it was stored below level 6, when a renamed namespace did not count against its protection.
+    #[serde(skip_serializing_if = "is_default")]
+    pub may_be_renamed: bool,
 }
 
 /// An upgrade of a Helm release.

@@ -55,6 +55,7 @@ mod pods;
 mod preference;
 mod quota;
 mod references;
+mod rename;
 mod requests;
 mod retention;
 mod revisions;

@@ -388,10 +388,10 @@ fn findings(
     };
     let of_capture = question.problem.filter(|_| !question.is_deleted);
     let of_source = Finding::worse(of_data, source::protection(owned, of_capture));
-    findings.extend(Finding::worse(
-        of_source,
-        drill::protection(question.key, owned),
-    ));
+    // A drill may begin despite the last findings, so these must not hide an earlier reason.
+    let of_proofs = Finding::worse(of_source, drill::protection(question.key, owned));
+    let of_rename = super::rename::protection(slice, question.key, owned);
+    findings.extend(Finding::worse(of_proofs, of_rename));
     if let Some(unwritable) = data::unwritable(slice, question.key, owned)
         && let Some(ready) = findings
             .iter_mut()

@@ -51,11 +51,27 @@ impl State {
                     self.trust.since = self.index;
                     self.trust.erase_up_to = self.index;
                 }
+                if self.level < Level::KEPT_COPIES && to >= Level::KEPT_COPIES {
+                    self.tolerate_renames();
+                }
                 self.level = to;
                 for member in self.members.keys().cloned().collect::<Vec<_>>() {
                     self.update_tenures_in(self.index, &member);
                 }
                 Ok(())
+            }
+        }
+    }
+
+    /// An upgrade must not take the protection from a workload that has a follower in a renamed namespace.
+    fn tolerate_renames(&mut self) {
+        let followed = self
+            .workloads
+            .iter()
+            .filter(|(_, row)| row.spec.has_successors());
+        for key in followed.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+            if let Some(row) = self.workloads.get_mut(&key) {
+                row.records.get_or_insert_default().may_be_renamed = true;
             }
         }
     }

@@ -90,28 +90,34 @@ impl WorkloadSpec {
     /// The objects with a Service address that has `namespace` in it.
     #[must_use]
     pub fn with_addresses_in(&self, namespace: &str) -> Vec<&Manifest> {
-        let services = self.manifests.iter().filter(|it| it.kind == "Service");
-        let mut addresses: Vec<_> = services
-            .map(|it| format!("{}.{namespace}", it.name))
-            .collect();
-        addresses.push(format!(".{namespace}.svc"));
+        let addresses = self.addresses_in(namespace);
         self.manifests
             .iter()
-            .filter(|it| has_address(it.object(), &addresses, it.kind == "Secret"))
+            .filter(|it| has_address_in(it.object(), &addresses, it.kind == "Secret"))
             .collect()
+    }
+
+    /// The parts of Service addresses that have `namespace` in them.
+    pub(super) fn addresses_in(&self, namespace: &str) -> Vec<String> {
+        let services = self.manifests.iter().filter(|it| it.kind == "Service");
+        let short = services.map(|it| format!("{}.{namespace}", it.name));
+        short.chain([format!(".{namespace}.svc")]).collect()
     }
 }
 
-fn has_address(value: &Json, addresses: &[String], is_secret: bool) -> bool {
+fn has_address_in(value: &Json, addresses: &[String], is_secret: bool) -> bool {
     let Some(text) = value.as_str() else {
         return value
             .parts()
-            .any(|part| has_address(part, addresses, is_secret));
+            .any(|part| has_address_in(part, addresses, is_secret));
     };
     let decoded = is_secret
         .then(|| String::from_utf8(STANDARD.decode(text).ok()?).ok())
         .flatten();
-    let text = decoded.as_deref().unwrap_or(text);
+    has_address(decoded.as_deref().unwrap_or(text), addresses)
+}
+
+pub(super) fn has_address(text: &str, addresses: &[String]) -> bool {
     // `web.shop.example.com` is no Service address.
     let ends_host = |rest: &str| {
         rest.starts_with(".cluster")

@@ -127,6 +127,12 @@ impl<'a> Verified<'a> {
         &self.consent
     }
 
+    /// Whether the workload has another namespace here, and the name reaches its pods.
+    pub(crate) fn is_harmfully_renamed(&self) -> bool {
+        let own = self.key.namespace.as_str();
+        self.consent.namespace != own && !self.spec().bound_to_namespace(own).is_empty()
+    }
+
     /// Whether the workload is another owner's.
     pub(crate) fn is_guest(&self) -> bool {
         self.guest

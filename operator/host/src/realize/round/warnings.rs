@@ -30,5 +30,5 @@ fn stale_addresses(verified: &Verified<'_>) -> Option<String> {
         .take(3)
         .map(ToString::to_string)
         .collect();
-    (!objects.is_empty()).then(|| format!("a Service address in {} names namespace '{old}', which is '{new}' here: leave the namespace out", objects.join(", ")))
+    (!objects.is_empty()).then(|| format!("a Service address in {} names namespace '{old}', which is '{new}' here: leave the namespace out, or ask for `keepNamespaces`", objects.join(", ")))
 }

@@ -129,6 +129,9 @@ fn add_outcome(report: &mut PlacementReport, outcome: Outcome<'_>) {
             warnings,
         } => {
             findings.explain(report);
+            if findings.is_renamed {
+                report.causes.insert(Cause::RenamedNamespace);
+            }
             if let Some(trouble) = pod_trouble {
                 report.message = bounded(&format!("{}; {}", report.message, trouble.message));
                 report.causes.insert(trouble.cause);

@@ -319,3 +319,22 @@ fn forbidden_kinds_are_stored_from_the_third_level_on() {
         assert_eq!(row.forbidden_kinds.as_deref(), expected.as_ref());
     }
 }
+
+#[test]
+fn only_a_workload_from_below_level_6_may_stay_protected_under_a_rename() {
+    for (level, is_tolerated) in [(5, true), (6, false)] {
+        let mut ledger = Ledger::of(1);
+        ledger.knows(1, 6);
+        accepted(ledger.ask(1, &raise(level)));
+        let settings = serde_json::json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "web"}});
+        let rules = PlacementRules::new(Mode::Divided);
+        let mut spec = WorkloadSpec::new(vec![settings], rules, &workload(WEB).namespace).unwrap();
+        spec.failover.standby = 1;
+        ledger.put(spec);
+        if level < 6 {
+            accepted(ledger.ask(1, &raise(6)));
+        }
+        let records = ledger.state.workloads[&workload(WEB)].records.as_ref();
+        assert_eq!(records.is_some_and(|it| it.may_be_renamed), is_tolerated);
+    }
+}
