@@ -8,8 +8,8 @@ use hanse_core::{
 use hanse_crds::{
     ConditionStatus, CopyState, CopyStatus, DataStatus, FederatedWorkloadStatus, PlacementState,
     condition::{
-        LEFT_BEHIND, PLACED, PROTECTED, SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TERMS_PENDING,
-        WRITES_SET_ASIDE,
+        DATA_LOST, LEFT_BEHIND, NAMESPACE_RENAMED, PLACED, PROTECTED, SOURCE_NOT_CAPTURED,
+        SOURCE_UPGRADING, UNPREPARED,
     },
 };
 use k8s_openapi::jiff::Timestamp;
@@ -74,25 +74,40 @@ fn is_primary_ready(status: &FederatedWorkloadStatus, data: &DataStatus) -> bool
     placements.any(|row| row.member == data.primary && row.state == PlacementState::Ready)
 }
 
-/// The message of `Protected`, if the data has a current copy and the other members lack objects of the application.
+/// The message of `Protected`, if the data has a current copy and the application may not work in another member.
 fn lacking_objects(status: &FederatedWorkloadStatus) -> Option<String> {
     let protected = status
         .conditions
         .iter()
         .find(|row| row.type_ == PROTECTED)?;
-    ["NoCopy", SOURCE_UPGRADING, SOURCE_NOT_CAPTURED, LEFT_BEHIND]
-        .contains(&&*protected.reason)
-        .then(|| clean(&protected.message))
+    [
+        "NoCopy",
+        SOURCE_UPGRADING,
+        SOURCE_NOT_CAPTURED,
+        LEFT_BEHIND,
+        NAMESPACE_RENAMED,
+        UNPREPARED,
+    ]
+    .contains(&&*protected.reason)
+    .then(|| clean(&protected.message))
 }
 
-/// Whether a follower has a current copy of the data.
+/// Whether the primary's data is being copied. Most reasons against the protection have no bearing on that.
 fn is_copied(status: &FederatedWorkloadStatus) -> bool {
+    const NOT_COPIED: [&str; 7] = [
+        "CommitsWait",
+        "CopyBehind",
+        "CopyFailing",
+        DATA_LOST,
+        "FirstCopy",
+        "NoFollower",
+        "QuorumPending",
+    ];
     let mut conditions = status.conditions.iter();
     conditions.any(|row| {
         row.type_ == PROTECTED
-            && (row.status == ConditionStatus::True
-                || [TERMS_PENDING, WRITES_SET_ASIDE].contains(&&*row.reason))
-    }) || lacking_objects(status).is_some()
+            && (row.status == ConditionStatus::True || !NOT_COPIED.contains(&&*row.reason))
+    })
 }
 
 pub(super) fn promote(status: &FederatedWorkloadStatus, member: &str) -> Result<Plan, String> {

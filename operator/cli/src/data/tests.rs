@@ -61,7 +61,7 @@ fn accept_loss_names_the_copy_that_starts_and_the_newer_copy_that_cannot() {
 fn promote_hands_over_only_while_the_data_is_being_copied() {
     for (is_protected, verb) in [(True, "handOver"), (False, "promote")] {
         let mut workload = workload(PlacementState::Ready, "Current");
-        testing::condition(&mut workload, "Protected", is_protected, "Any", "");
+        testing::condition(&mut workload, "Protected", is_protected, "CopyFailing", "");
         assert_eq!(
             decision(plan::promote(&status(workload), "b"))[verb]["member"],
             "b"
@@ -190,6 +190,9 @@ fn resync_promises_no_new_database_to_a_drained_member() {
 fn promote_loses_no_write_for_a_busy_file_or_an_object_that_stays_behind() {
     for (state, reason, is_busy) in [
         ("Current", "LeftBehind", false),
+        ("Current", "Unprepared", false),
+        ("Current", "RehearsalFailed", false),
+        ("Current", "NamespaceRenamed", false),
         ("Behind", "CopyFailing", true),
         ("Pending", "CopyFailing", true),
     ] {
