@@ -6,13 +6,13 @@ use std::{sync::Arc, time::Duration};
 use hanse_core::{
     data::{DeviceZones, separates_pods, share_selinux_level},
     source::{Classes, Prerequisite},
-    workload::GroupKind,
+    workload::{GroupKind, WorkloadSpec},
 };
 use hanse_operator_member::cluster::{CallError, agenda::Next, bounded};
 use k8s_openapi::api::core::v1::Node;
 use kube::{Api, api::ListParams};
 use parking_lot::Mutex;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{build::Built, objects::id::ObjectId, state::Missing, stores::Stores};
@@ -61,6 +61,27 @@ impl Checked {
             None => Next::Done,
         }
     }
+}
+
+/// Whether a binding has an account of `namespace`. The host may have a binding of that name for its own release.
+fn binds_in(binding: &Value, namespace: &str) -> bool {
+    let mut subjects = binding["subjects"].as_array().into_iter().flatten();
+    subjects.any(|subject| {
+        subject["kind"] == "ServiceAccount" && subject["namespace"] == namespace
+            || subject["name"] == format!("system:serviceaccounts:{namespace}")
+    })
+}
+
+/// The account that a release's `binding` is most likely for: charts give both the same name, or begin the binding's name with it.
+fn account_of<'a>(spec: &'a WorkloadSpec, binding: &Prerequisite) -> &'a str {
+    let accounts = spec
+        .manifests
+        .iter()
+        .filter(|it| it.kind == "ServiceAccount");
+    let names = accounts.map(|account| account.name.as_str());
+    names
+        .max_by_key(|name| binding.id.name.starts_with(name).then_some(name.len()))
+        .unwrap_or("default")
 }
 
 impl Prerequisites<'_> {
@@ -137,23 +158,26 @@ impl Prerequisites<'_> {
         classes: Option<&Classes>,
     ) -> Missing {
         let (mut lacks_storage, mut missing) = (false, Vec::new());
+        let namespace = &built.verified.consent().namespace;
         for prerequisite in needed {
             let GroupKind { group, kind } = &prerequisite.id.group_kind;
+            let is_guests_binding = kind == "ClusterRoleBinding" && built.verified.is_guest();
             let exists = match classes.filter(|_| prerequisite.may_have_alias()) {
                 Some(classes) => Ok(classes.has(prerequisite)),
-                // A guest's namespace has another name, so no binding of the host is for the guest's accounts.
-                None if kind == "ClusterRoleBinding" && built.verified.is_guest() => Ok(false),
                 None => {
                     let id = ObjectId::named("", (group, kind), &prerequisite.id.name);
-                    self.stores
-                        .objects
-                        .get(&id, "v1")
-                        .await
-                        .map(|found| found.is_some())
+                    let found = self.stores.objects.get(&id, "v1").await;
+                    found.map(|found| {
+                        found.is_some_and(|it| !is_guests_binding || binds_in(&it.data, namespace))
+                    })
                 }
             };
             match exists {
                 Ok(true) => {}
+                Ok(false) if is_guests_binding => missing.push(format!(
+                    "it lacks {prerequisite} for the guest: create it with `--serviceaccount={namespace}:{}`",
+                    account_of(built.verified.spec(), prerequisite)
+                )),
                 Ok(false) => {
                     lacks_storage |= kind == "StorageClass";
                     missing.push(format!(
