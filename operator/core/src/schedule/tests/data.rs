@@ -413,3 +413,18 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_forecast_calls_no_running_member_lost_and_offers_no_loss_of_writes() {
+    let mut federation = Federation::with_followers();
+    federation.state.voters.clear();
+    federation.state.index = federation.index;
+    let soft = federation.soft();
+    let mut forecast = Forecast::new(&federation.state, soft);
+    while forecast.simulate_next(soft) {}
+    let gap = forecast.shortages()[&key()].gap.to_string();
+    assert!(
+        gap.ends_with("no other member has a current copy: see the condition Protected"),
+        "{gap}"
+    );
+}

@@ -96,7 +96,7 @@ impl Forecast {
             let workload = after.state.workloads.get(key);
             let workload = workload.filter(|_| !self.shortages.contains_key(key));
             if workload.is_some_and(|workload| after.fails(&self.before, key, workload)) {
-                let missing = after.why_unplaced(key).unwrap_or("it would not run");
+                let missing = after.obstacle(key);
                 let gap = Gap::NoRoom {
                     without: loss.message.clone(),
                     missing: missing.to_owned(),

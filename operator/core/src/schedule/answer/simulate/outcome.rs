@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use imbl::OrdMap;
 
 use crate::{
+    cause::Cause,
     domain::FailureDomain,
     id::{MemberName, WorkloadKey},
     price::Price,
@@ -87,6 +88,16 @@ impl Outcome {
     /// Why it is not wholly placed.
     pub(super) fn why_unplaced(&self, key: &WorkloadKey) -> Option<&str> {
         self.diagnoses.get(key)?.unplaced.as_deref()
+    }
+
+    /// Why it would not run after a loss that has not happened. The planner's advice for a real loss would mislead.
+    pub(in crate::schedule) fn obstacle(&self, key: &WorkloadKey) -> &str {
+        match self.diagnoses.get(key).and_then(|found| found.cause) {
+            Some(Cause::LossNotAccepted) => {
+                "no other member has a current copy: see the condition Protected"
+            }
+            _ => self.why_unplaced(key).unwrap_or("it would not run"),
+        }
     }
 
     /// Why it is not fully placed, with the excluded members.
