@@ -87,12 +87,18 @@ pub const KEPT_COPIES: &str = "KeptCopies";
 pub const UPGRADE_INTERRUPTED: &str = "UpgradeInterrupted";
 /// The reason of [`PROTECTED`] from a failed rehearsal until a rehearsal passes.
 pub const REHEARSAL_FAILED: &str = "RehearsalFailed";
+/// The reason of [`PROTECTED`] from a failed drill until a drill or a rehearsal passes.
+pub const DRILL_FAILED: &str = "DrillFailed";
 
 /// Reason of `Protected`: the host has yet to confirm a new follower or a shorter patience.
 pub const TERMS_PENDING: &str = "TermsPending";
 
 /// Reason of `Protected`: a member has writes that the primary lacks, and that wait for a person.
 pub const WRITES_SET_ASIDE: &str = "WritesSetAside";
+
+/// Reason of `Protected`: a host gives the workload another namespace, and the name reaches its pods. For a workload of an earlier
+/// release, the condition stays true.
+pub const NAMESPACE_RENAMED: &str = "NamespaceRenamed";
 /// The reason of [`PROGRESSING`] after a fault or a loss, as opposed to an edit or a planned move.
 pub const RECOVERING: &str = "Recovering";
 
@@ -246,7 +252,3 @@ mod tests {
         assert_eq!(condition.message, "ü".repeat(Condition::MAX_MESSAGE_CHARS));
     }
 }
-
-/// Reason of `Protected`: a host gives the workload another namespace, and the name reaches its pods. For a workload of an earlier
-/// release, the condition stays true.
-pub const NAMESPACE_RENAMED: &str = "NamespaceRenamed";

@@ -10,7 +10,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use hanse_crds::condition::{
-    COPY_KEPT, DATA_LOST, LEFT_BEHIND, NAMESPACE_RENAMED, RECOVERING, RESTORING,
+    COPY_KEPT, DATA_LOST, DRILL_FAILED, LEFT_BEHIND, NAMESPACE_RENAMED, RECOVERING, RESTORING,
     SOURCE_NOT_CAPTURED, SOURCE_UPGRADING, TERMS_PENDING, UNPREPARED, WRITES_SET_ASIDE,
 };
 
@@ -80,6 +80,7 @@ fn every_reason_of_a_workloads_conditions_is_explained() {
         [
             COPY_KEPT,
             DATA_LOST,
+            DRILL_FAILED,
             LEFT_BEHIND,
             NAMESPACE_RENAMED,
             RECOVERING,

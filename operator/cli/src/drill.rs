@@ -14,7 +14,7 @@ use hanse_core::{
 };
 use hanse_crds::{
     ConditionStatus, FederatedWorkloadStatus, PlacementState,
-    condition::{LEFT_BEHIND, NAMESPACE_RENAMED, PROTECTED, READY, SURVIVABLE},
+    condition::{DRILL_FAILED, LEFT_BEHIND, NAMESPACE_RENAMED, PROTECTED, READY, SURVIVABLE},
     names::ROLLOUT_ANNOTATION,
 };
 use kube::Client;
@@ -125,7 +125,7 @@ pub(crate) async fn run(
 }
 
 /// The reasons of `Protected` under which a drill shows how the application fares.
-const DRILLED_RISKS: [&str; 2] = [LEFT_BEHIND, NAMESPACE_RENAMED];
+const DRILLED_RISKS: [&str; 3] = [DRILL_FAILED, LEFT_BEHIND, NAMESPACE_RENAMED];
 
 fn holds(status: &FederatedWorkloadStatus, condition: &str) -> Result<(), String> {
     let mut conditions = status.conditions.iter();

@@ -270,6 +270,9 @@ pub struct Records {
     /// Whether it was stored below level 6, when a renamed namespace did not count against its protection.
     #[serde(skip_serializing_if = "is_default")]
     pub may_be_renamed: bool,
+    /// Why its last drill with a result has failed, unless a rehearsal has passed since.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_drill: Option<String>,
 }
 
 /// An upgrade of a Helm release.

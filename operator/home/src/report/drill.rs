@@ -7,7 +7,7 @@ use hanse_core::{
 };
 use hanse_crds::{
     DrillResult, DrillStatus, RehearsalStatus,
-    condition::{PROTECTED, REHEARSAL_FAILED},
+    condition::{DRILL_FAILED, PROTECTED, REHEARSAL_FAILED},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
@@ -47,6 +47,21 @@ pub(super) fn rehearsal(owned: &OwnedWorkload) -> Option<RehearsalStatus> {
 
 /// A current copy protects nothing if the application does not work on it.
 pub(super) fn protection(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Finding> {
+    Finding::worse(failed_rehearsal(key, owned), failed_drill(key, owned))
+}
+
+fn failed_drill(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Finding> {
+    let (cause, name) = (
+        owned.records.as_ref()?.failed_drill.as_ref()?,
+        key.argument(),
+    );
+    let message = format!(
+        "the last drill has failed: {cause}; mend that, and run `kubectl hanse drill {name}`, with or without --rehearse"
+    );
+    Some(Finding::new(PROTECTED, false, DRILL_FAILED, message))
+}
+
+fn failed_rehearsal(key: &WorkloadKey, owned: &OwnedWorkload) -> Option<Finding> {
     let rehearsal = last_rehearsal(owned)?;
     let (member, cause, name) = (
         &rehearsal.member,

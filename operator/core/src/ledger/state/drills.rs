@@ -144,7 +144,11 @@ pub(super) fn judge(
     row: &mut Workload,
     member: &MemberName,
     mut verdict: Verdict,
+    level: Level,
 ) -> Result<(), Rejection> {
+    if level >= Level::KEPT_COPIES {
+        record(row, &verdict);
+    }
     let drill = row.drill.as_mut().filter(|drill| drill.member == *member);
     let drill = drill
         .ok_or_else(|| Rejection::invalid(format!("its last drill did not leave {member}")))?;
@@ -154,4 +158,23 @@ pub(super) fn judge(
     }
     drill.verdict = Some(verdict);
     Ok(())
+}
+
+/// Keeps a failure apart from the drill's row, because the next drill replaces that row before it has proven anything.
+fn record(row: &mut Workload, verdict: &Verdict) {
+    match (verdict, &mut row.records) {
+        (Verdict::Failed(cause), records) => {
+            records.get_or_insert_default().failed_drill = Some(bounded(cause));
+        }
+        (Verdict::Passed, Some(records)) => records.failed_drill = None,
+        (Verdict::Passed | Verdict::Inconclusive(_), _) => {}
+    }
+}
+
+pub(super) fn note_rehearsal(row: &mut Workload, rehearsal: Rehearsal) {
+    let records = row.records.get_or_insert_default();
+    records
+        .failed_drill
+        .take_if(|_| rehearsal.failure.is_none());
+    records.rehearsal = Some(rehearsal);
 }

@@ -76,8 +76,7 @@ impl State {
                 seconds,
                 verdict,
             } => {
-                row.records.get_or_insert_default().rehearsal =
-                    Some(self.rehearsal(member, seconds, &verdict)?);
+                drills::note_rehearsal(&mut row, self.rehearsal(member, seconds, &verdict)?);
             }
             Steering::BeginUpgrade { member, revision } => {
                 self.begin_upgrade(&mut row, member, revision);
@@ -114,7 +113,9 @@ impl State {
             Steering::Pin => return self.pin(index, key, true),
             Steering::Unpin => return self.pin(index, key, false),
             Steering::DeclareOff { lost } => return self.declare_off(index, key, lost),
-            Steering::JudgeDrill { member, verdict } => drills::judge(&mut row, &member, verdict)?,
+            Steering::JudgeDrill { member, verdict } => {
+                drills::judge(&mut row, &member, verdict, self.level)?;
+            }
         }
         self.workloads.insert(key.clone(), row);
         self.advance_rollout(key);

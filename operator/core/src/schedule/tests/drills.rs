@@ -144,3 +144,43 @@ fn a_failover_after_a_drill_is_not_undone_and_the_result_stays() {
     let drill = federation.state.workloads[&key].drill.clone().unwrap();
     assert_eq!((drill.ended, drill.verdict), (true, Some(verdict)));
 }
+
+#[test]
+fn a_failed_drill_counts_until_a_drill_or_a_rehearsal_passes() {
+    let mut federation = Federation::of(&["acme-1", "acme-2"]).with(Mode::Single, None);
+    federation.state.level = Level::NEWEST;
+    federation.at(0);
+    federation.drill("acme-1");
+    let (key, member): (WorkloadKey, MemberName) =
+        (WEB.parse().unwrap(), "acme-1".parse().unwrap());
+    let judged = |verdict| Steering::JudgeDrill {
+        member: member.clone(),
+        verdict,
+    };
+    let failed = || judged(Verdict::Failed("no answer".to_owned()));
+    let begun = Steering::Drill {
+        member: member.clone(),
+        seconds: 100,
+    };
+    let rehearsed = Steering::JudgeRehearsal {
+        member: member.clone(),
+        seconds: 1,
+        verdict: Verdict::Passed,
+    };
+    let counts = [
+        failed(),
+        begun,
+        judged(Verdict::Passed),
+        failed(),
+        rehearsed,
+    ]
+    .map(|request| {
+        federation
+            .state
+            .steer(federation.index, &key, request)
+            .unwrap();
+        let records = federation.state.workloads[&key].records.as_ref();
+        records.is_some_and(|it| it.failed_drill.is_some())
+    });
+    assert_eq!(counts, [true, true, false, true, false]);
+}
