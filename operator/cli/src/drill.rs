@@ -231,6 +231,7 @@ impl Run<'_> {
 
     async fn settle(&self, is_host: bool) -> Result<(), String> {
         let result = |status: &FederatedWorkloadStatus| {
+            self.probes.note(status);
             is_settled(status, self.member, is_host).then_some(Ok(()))
         };
         match self

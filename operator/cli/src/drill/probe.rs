@@ -1,9 +1,17 @@
 //! Resolves the host names of a workload and connects to them, as its clients do.
 
-use std::{convert::Infallible, net::IpAddr, sync::Mutex, time::Duration};
+use std::{
+    convert::Infallible,
+    net::IpAddr,
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use futures::future::join_all;
-use hanse_crds::{FederatedWorkloadSpec, TrafficRoute};
+use hanse_crds::{FederatedWorkloadSpec, FederatedWorkloadStatus, PlacementState, TrafficRoute};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::{
@@ -82,6 +90,8 @@ impl Probed {
 pub(super) struct Probes {
     resolver: Option<Resolver>,
     names: Mutex<Vec<Probed>>,
+    /// Whether no host is ready. A gateway or a load balancer then accepts connections that nobody answers.
+    is_down: AtomicBool,
 }
 
 impl Probes {
@@ -93,6 +103,7 @@ impl Probes {
         let mut probes = Self {
             resolver: resolver.or_else(system_resolver).map(Resolver),
             names: Mutex::default(),
+            is_down: AtomicBool::new(false),
         };
         let mut names = Vec::new();
         for route in &spec.traffic {
@@ -121,12 +132,23 @@ impl Probes {
         Ok(probes)
     }
 
+    /// Notes whether any host could answer a request.
+    pub(super) fn note(&self, status: &FederatedWorkloadStatus) {
+        let is_up = status
+            .placements
+            .iter()
+            .any(|row| row.state == PlacementState::Ready)
+            || status.data.is_none() && status.ready > 0;
+        self.is_down.store(!is_up, Ordering::Relaxed);
+    }
+
     async fn answers(&self, host: &str, port: u16) -> bool {
         let connect = async {
             let address = *self.resolver.as_ref()?.addresses(host).await.first()?;
             TcpStream::connect((address, port)).await.ok()
         };
         matches!(timeout(ANSWER_WITHIN, connect).await, Ok(Some(_)))
+            && !self.is_down.load(Ordering::Relaxed)
     }
 
     pub(super) async fn repeat(&self) -> Infallible {
@@ -207,5 +229,20 @@ mod tests {
             (name.sent, name.failed, name.longest_gap_seconds),
             (7, 5, 3.0)
         );
+    }
+
+    #[test]
+    fn a_name_is_down_while_no_host_is_ready() {
+        let probes = Probes {
+            resolver: None,
+            names: Mutex::default(),
+            is_down: AtomicBool::new(false),
+        };
+        let are_down = [PlacementState::Applied, PlacementState::Ready].map(|state| {
+            let status = serde_json::json!({"placements": [{"member": "a", "owner": "a", "replicas": 1, "ready": 0, "epoch": 1, "state": state}]});
+            probes.note(&serde_json::from_value(status).unwrap());
+            probes.is_down.load(Ordering::Relaxed)
+        });
+        assert_eq!(are_down, [true, false]);
     }
 }
