@@ -1,6 +1,6 @@
 //! The running application that a workload takes over.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,14 @@ pub struct Source {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::labels")]
     pub selector: BTreeMap<String, String>,
+    /// Selected objects that stay in `member` alone, as `KIND/NAME`, at most 64. An object that a pod names is taken all the same.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[schemars(
+        length(max = 64),
+        inner(length(max = 317), regex(pattern = "^[A-Za-z0-9]+/[^/]+$"))
+    )]
+    #[x_kube(merge_strategy = ListMerge::Set)]
+    pub exclude: BTreeSet<String>,
     /// How often `member` has changed. `kubectl hanse federate --take-over` raises it, so that no older file moves the source back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 2_147_483_647))]

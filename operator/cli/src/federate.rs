@@ -21,6 +21,7 @@ use crate::{
     federation,
     output::Streams,
     parsers::{dns_label, patience},
+    prose::clean,
 };
 
 /// Compute Engine allows six snapshots of a disk in an hour, and the user's own backups need some of them.
@@ -42,6 +43,9 @@ pub(crate) struct Federate {
     /// Take the objects with these labels.
     #[arg(short = 'l', long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = label)]
     selector: Vec<(String, String)>,
+    /// Leave these objects in this cluster alone. A `DaemonSet` that uses its node's processes, network or files stays without this flag.
+    #[arg(long, value_name = "KIND/NAME", value_delimiter = ',', value_parser = object_name)]
+    exclude: Vec<String>,
     /// A host name that follows the application. It leads to the only Ingress, or else to the only Service of type `LoadBalancer`.
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
@@ -58,18 +62,26 @@ pub(crate) struct Federate {
     owners: Vec<String>,
     /// Make this cluster the source of the existing workload NAME, which it hosts or follows, so that Helm works here. Pods with data
     /// restart once. The former source becomes a follower.
-    #[arg(long, conflicts_with_all = ["helm_release", "selector", "host", "failover_after", "restart", "owners"])]
+    #[arg(long, conflicts_with_all = ["helm_release", "selector", "exclude", "host", "failover_after", "restart", "owners"])]
     take_over: bool,
     /// Bring the workload NAME back in this cluster, its source, after a mistake. Deleted or replaced objects and Secrets return as they
     /// were last captured, and lost data returns from another member's copy. It also works after the deletion of the namespace or the
     /// workload, while a member keeps a copy.
-    #[arg(long, conflicts_with_all = ["helm_release", "selector", "host", "failover_after", "restart", "owners", "take_over"])]
+    #[arg(long, conflicts_with_all = ["helm_release", "selector", "exclude", "host", "failover_after", "restart", "owners", "take_over"])]
     restore: bool,
 }
 
 fn label(text: &str) -> Result<(String, String), &'static str> {
     let (key, value) = text.split_once('=').ok_or("must be KEY=VALUE")?;
     Ok((key.to_owned(), value.to_owned()))
+}
+
+fn object_name(text: &str) -> Result<String, &'static str> {
+    let (kind, name) = text.split_once('/').unwrap_or_default();
+    let is_kind = !kind.is_empty() && kind.chars().all(|it| it.is_ascii_alphanumeric());
+    (is_kind && !name.is_empty() && !name.contains('/'))
+        .then(|| text.to_owned())
+        .ok_or("must be KIND/NAME, such as DaemonSet/agent")
 }
 
 fn refused(reason: String, hint: &str) -> Failure {
@@ -112,7 +124,7 @@ pub(crate) async fn run(
         .iter()
         .map(|(key, value)| (key.clone(), json!(value)))
         .collect();
-    let source = json!({"member": status.member, "helmRelease": federate.helm_release, "selector": selector});
+    let source = json!({"member": status.member, "helmRelease": federate.helm_release, "selector": selector, "exclude": federate.exclude});
     let source: Source = serde_json::from_value(source).map_err(|_| Failure::NoFederation)?;
     let Some(found) = find::application(&client, namespace, source, federate.restart).await? else {
         let reason = format!(
@@ -127,8 +139,12 @@ pub(crate) async fn run(
     for object in &objects {
         streams.explain(&format!("takes {}\n", title(object)))?;
     }
+    for object in &found.source.exclude {
+        streams.explain(&format!("leaves {} in this cluster\n", clean(object)))?;
+    }
     let mut refusals =
         Vec::from_iter(find::shared_claim(&client, namespace, &federate.name, &objects).await?);
+    refusals.extend(found.wrong_exclusions.iter().cloned());
     let mut spec = spec_of(&client, federate, &found.source, &objects).await;
     if let Some(host) = &federate.host {
         match entrance(&objects) {

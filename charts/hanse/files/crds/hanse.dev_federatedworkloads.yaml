@@ -1129,6 +1129,15 @@ spec:
               source:
                 description: Takes over an application that already runs, in place and without a restart. Helm or a `GitOps` tool goes on deploying it in that member, and the other members follow. `kubectl hanse federate` writes this field.
                 properties:
+                  exclude:
+                    description: Selected objects that stay in `member` alone, as `KIND/NAME`, at most 64. An object that a pod names is taken all the same.
+                    items:
+                      maxLength: 317
+                      pattern: ^[A-Za-z0-9]+/[^/]+$
+                      type: string
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: set
                   helmRelease:
                     description: Selects the objects of this Helm release.
                     maxLength: 53

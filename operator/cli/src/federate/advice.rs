@@ -210,7 +210,7 @@ fn left_behind(object: &Value, draft: &WorkloadSpec) -> String {
         return format!("{title} is replicated only with fences: add --restart.");
     }
     format!(
-        "{title} has pods or claims that Hanse can neither stop nor copy. Put it into a workload of its own: see docs/guides/volumes.md."
+        "{title} has pods or claims that Hanse can neither stop nor copy. Leave it out with --exclude, or put it into a workload of its own: see docs/guides/volumes.md."
     )
 }
 

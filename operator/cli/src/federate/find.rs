@@ -52,6 +52,8 @@ pub(super) struct Found {
     pub(super) tight_budgets: Vec<String>,
     /// The release that was asked for, if the namespace has no record of Helm for it.
     pub(super) unrecorded_release: Option<String>,
+    /// Why an entry of `--exclude` has no effect.
+    pub(super) wrong_exclusions: Vec<String>,
 }
 
 pub(super) fn title(object: &Value) -> String {
@@ -114,9 +116,14 @@ async fn lacks_record(client: &Client, namespace: &str, source: &Source) -> bool
 async fn select(
     client: &Client,
     namespace: &str,
-    source: Source,
+    mut source: Source,
     restarts: bool,
 ) -> Result<Found, Failure> {
+    let agents = node_agents(client, namespace, &source).await?;
+    source.exclude.extend(agents);
+    let mut whole = source.clone();
+    whole.exclude.clear();
+    let mut excluded = Vec::new();
     let discovery = Discovery::new(client.clone()).run_aggregated();
     let discovery = federation::answer(Asked::of("list", "apis"), discovery).await?;
     let (mut selection, mut kinds, mut tight_budgets) =
@@ -141,7 +148,7 @@ async fn select(
             client,
             is_namespaced.then_some(namespace),
             &resource,
-            &source,
+            &whole,
         )
         .await
         {
@@ -150,6 +157,10 @@ async fn select(
         };
         kinds.extend((is_namespaced && !objects.is_empty()).then_some(resource));
         for object in objects {
+            if source.excludes(&object) {
+                excluded.push(object);
+                continue;
+            }
             tight_budgets
                 .extend((object["status"]["disruptionsAllowed"] == 0).then(|| title(&object)));
             if is_namespaced {
@@ -187,6 +198,7 @@ async fn select(
             .any(|object| object["kind"] == kind.kind)
     });
     Ok(Found {
+        wrong_exclusions: wrong_exclusions(&source, &excluded, &capture),
         source,
         capture,
         kinds,
@@ -194,6 +206,61 @@ async fn select(
         tight_budgets,
         unrecorded_release: None,
     })
+}
+
+/// The selected objects that stay in the source unasked, as `KIND/NAME`.
+async fn node_agents(
+    client: &Client,
+    namespace: &str,
+    source: &Source,
+) -> Result<Vec<String>, Failure> {
+    let sets = selected(
+        client,
+        Some(namespace),
+        &built_in("apps", "DaemonSet"),
+        source,
+    )
+    .await?;
+    let mut runs_more = !sets.iter().all(is_node_agent);
+    for kind in ["Deployment", "StatefulSet"] {
+        let others = selected(client, Some(namespace), &built_in("apps", kind), source).await?;
+        runs_more |= !others.is_empty();
+    }
+    // A node agent without any other pod is the application itself.
+    let agents = sets.iter().filter(|set| runs_more && is_node_agent(set));
+    Ok(agents.map(id_of).collect())
+}
+
+fn id_of(object: &Value) -> String {
+    let [kind, name] =
+        [&object["kind"], &object["metadata"]["name"]].map(|it| it.as_str().unwrap_or_default());
+    format!("{kind}/{name}")
+}
+
+/// Whether a `DaemonSet` serves the nodes of this cluster, and so has no place in another cluster.
+fn is_node_agent(set: &Value) -> bool {
+    let pod = &set["spec"]["template"]["spec"];
+    let mut volumes = pod["volumes"].as_array().into_iter().flatten();
+    pod["hostPID"] == true
+        || pod["hostNetwork"] == true
+        || volumes.any(|it| it["hostPath"].is_object())
+}
+
+/// The entries of `source.exclude` that name none of the `excluded` objects, and the objects that the application needs.
+fn wrong_exclusions(source: &Source, excluded: &[Value], capture: &Capture) -> Vec<String> {
+    let is_found = |entry: &&String| {
+        excluded
+            .iter()
+            .any(|it| id_of(it).eq_ignore_ascii_case(entry))
+    };
+    let unknown = source.exclude.iter().filter(|entry| !is_found(entry));
+    let unknown =
+        unknown.map(|entry| clean(&format!("--exclude {entry} names no selected object")));
+    let taken = capture.manifests.iter().chain(&capture.secrets);
+    let needed = taken.filter(|object| source.excludes(object));
+    let needed =
+        needed.map(|object| format!("--exclude names {}, which a pod needs", title(object)));
+    unknown.chain(needed).collect()
 }
 
 /// The refusal of a claim among `objects` that a workload other than `name` copies. Two workloads would fail over apart, each with its own copy.

@@ -476,6 +476,12 @@ impl WorkloadSpec {
             (
                 self.source
                     .as_ref()
+                    .is_some_and(|source| !source.exclude.is_empty()),
+                Level::KEPT_COPIES,
+            ),
+            (
+                self.source
+                    .as_ref()
                     .is_some_and(|source| source.takeovers > 0),
                 Level::SESSIONS,
             ),

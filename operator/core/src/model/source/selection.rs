@@ -165,6 +165,17 @@ impl Source {
             && annotations["helm.sh/hook"].is_null()
             && metadata["deletionTimestamp"].is_null()
             && maker(object).is_none()
+            && !self.excludes(object)
+    }
+
+    /// Whether `exclude` names the object.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn excludes(&self, object: &Value) -> bool {
+        let mut excluded = self.exclude.iter().filter_map(|it| it.split_once('/'));
+        excluded.any(|(kind, name)| {
+            kind.eq_ignore_ascii_case(text(object, "/kind")) && object["metadata"]["name"] == name
+        })
     }
 }
 

@@ -322,3 +322,13 @@ fn a_custom_object_with_a_pod_template_stays_behind_and_the_hold_covers_its_pods
     ));
     assert!(!task(json!({"name": "backup"})));
 }
+
+#[test]
+fn an_excluded_object_is_not_selected() {
+    let source = |excluded: &str| -> Source {
+        serde_json::from_value(json!({"member": "a", "exclude": [excluded]})).unwrap()
+    };
+    let selects = ["deployment/wiki", "Deployment/wiki", "Service/wiki"]
+        .map(|it| source(it).selects(&deployment(1)));
+    assert_eq!(selects, [false, false, true]);
+}

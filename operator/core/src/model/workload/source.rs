@@ -1,6 +1,6 @@
 //! `spec.source`: an application that already runs in one member, and that another tool deploys there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +23,9 @@ pub struct Source {
     /// Selects the objects with these labels. Without a release and labels, the whole namespace is selected.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub selector: BTreeMap<String, String>,
+    /// The selected objects that stay in `member` alone, as `KIND/NAME`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub exclude: BTreeSet<String>,
     /// How often `member` has changed.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub takeovers: u32,

@@ -123,7 +123,7 @@ impl Round<'_> {
                 self.hand_over(copy).await
             }
             (Decision::Wait, _, _) => Ok(self.wait_for_newer()),
-            (Decision::Mirror, _, Some(owned)) => self.mirror(owned).await,
+            (Decision::Mirror, _, Some(owned)) => Box::pin(self.mirror(owned)).await,
             (Decision::Guard, Some(object), _) => self.guard(object).await,
             (Decision::Put { base, spec }, Some(object), _) => self.put(object, base, *spec).await,
             (Decision::Follow, Some(object), Some(owned)) => self.follow(object, owned).await,

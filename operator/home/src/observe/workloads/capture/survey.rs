@@ -146,7 +146,9 @@ impl Survey {
     ) {
         for object in objects {
             let of = GroupKind::of(object);
-            if !stays_behind_beside(object, application.namespace, self.takes(&of)) {
+            if !stays_behind_beside(object, application.namespace, self.takes(&of))
+                || application.source.excludes(object)
+            {
                 continue;
             }
             let is_cluster_scoped = served.iter().any(|kind| {
