@@ -178,7 +178,7 @@ async fn select(
     let left_behind = selection.leave_owners_behind(&owners(client, namespace, &discovery).await?);
     let mut asked = BTreeSet::new();
     while let Some(id) = selection
-        .missing()
+        .wanted()
         .into_iter()
         .find(|id| !asked.contains(id))
     {

@@ -65,6 +65,8 @@ pub struct Selection {
     claims: BTreeSet<String>,
     /// The objects with a pod template that are left behind.
     pod_makers: Vec<PodMaker>,
+    /// The `imagePullSecrets` of the namespace's account `default`, which is not copied, because each namespace has its own.
+    default_pull_secrets: Vec<Value>,
 }
 
 /// A selection as a workload has it.
@@ -191,6 +193,18 @@ fn has_pods(object: &Value) -> bool {
     GroupKind::of(object).pod_pointer().is_some()
 }
 
+fn default_account() -> ManifestId {
+    core_id("ServiceAccount", "default".to_owned())
+}
+
+/// The pointer to the object's pod, if the API server gives that pod the pull Secrets of the account `default`.
+fn default_pod(object: &Value) -> Option<&'static str> {
+    let pointer = GroupKind::of(object).pod_pointer()?;
+    let pod = object.pointer(pointer)?;
+    let is_default = ["", "default"].contains(&text(pod, "/serviceAccountName"));
+    (is_default && items(pod, "/imagePullSecrets").next().is_none()).then_some(pointer)
+}
+
 fn has_claims(object: &Value) -> bool {
     let mounted = references(&Json::from(object["spec"].clone()));
     claim_stems(object).next().is_some() || mounted.iter().any(|id| id.group_kind.is_volume())
@@ -204,6 +218,15 @@ impl Selection {
 
     /// Adds an object that [`Self::missing`] names.
     pub fn add_named(&mut self, object: Value) {
+        if id_of(&object) == default_account() {
+            // OpenShift gives each account a Secret for the registry of its own cluster.
+            let is_portable = |it: &&Value| !text(it, "/name").starts_with("default-dockercfg-");
+            self.default_pull_secrets = items(&object, "/imagePullSecrets")
+                .filter(is_portable)
+                .cloned()
+                .collect();
+            return;
+        }
         self.outside.insert(id_of(&object));
         self.objects.push(object);
     }
@@ -336,9 +359,31 @@ impl Selection {
         named.retain(|id| {
             KINDS.iter().any(|(_, _, kind)| id.group_kind.kind == *kind)
                 && !crate::workload::is_in_every_namespace(&id.group_kind.kind, &id.name)
-                && self.objects.iter().all(|object| id_of(object) != *id)
         });
+        let secrets = self.default_pull_secrets.iter();
+        named.extend(secrets.map(|it| core_id("Secret", text(it, "/name").to_owned())));
+        named.retain(|id| self.objects.iter().all(|object| id_of(object) != *id));
         named
+    }
+
+    /// The objects to pass to [`Self::add_named`]: the missing objects, and the account `default` if a pod gets its pull Secrets.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wanted(&self) -> BTreeSet<ManifestId> {
+        let mut wanted = self.missing();
+        let is_selected = self
+            .objects
+            .iter()
+            .any(|object| id_of(object) == default_account());
+        if !is_selected
+            && self
+                .objects
+                .iter()
+                .any(|object| default_pod(object).is_some())
+        {
+            wanted.insert(default_account());
+        }
+        wanted
     }
 
     /// Whether any object has pods.
@@ -377,6 +422,10 @@ impl Selection {
         let mut pod_makers = self.pod_makers.clone();
         for live in self.captured_objects() {
             let mut manifest = manifest_of(live);
+            let pod = default_pod(live).and_then(|pointer| manifest.pointer_mut(pointer));
+            if let Some(pod) = pod.filter(|_| !self.default_pull_secrets.is_empty()) {
+                pod["imagePullSecrets"] = json!(self.default_pull_secrets);
+            }
             let mut annotate = |name: &str, value: String| {
                 manifest["metadata"]["annotations"][name] = json!(value);
             };

@@ -332,3 +332,23 @@ fn an_excluded_object_is_not_selected() {
         .map(|it| source(it).selects(&deployment(1)));
     assert_eq!(selects, [false, false, true]);
 }
+
+#[test]
+fn a_pod_takes_the_pull_secrets_of_the_default_account_along() {
+    let mut selection = Selection::default();
+    selection.add(deployment(1));
+    let misses =
+        |selection: &Selection, id: &str| selection.wanted().contains(&id.parse().unwrap());
+    assert!(misses(&selection, "ServiceAccount/default"));
+    let mut account = live("v1", "ServiceAccount", "default", &Value::Null);
+    account["imagePullSecrets"] = json!([{"name": "registry"}, {"name": "default-dockercfg-x"}]);
+    selection.add_named(account);
+    assert!(misses(&selection, "Secret/registry"));
+    let [manifest] = &selection.capture_whole().manifests[..] else {
+        panic!("the account is captured");
+    };
+    assert_eq!(
+        manifest["spec"]["template"]["spec"]["imagePullSecrets"],
+        json!([{"name": "registry"}])
+    );
+}

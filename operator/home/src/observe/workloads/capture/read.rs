@@ -103,7 +103,7 @@ pub(super) async fn read_selection(
     // An account that a pod names may itself name a Secret.
     let mut asked = BTreeSet::new();
     while let Some(id) = selection
-        .missing()
+        .wanted()
         .into_iter()
         .find(|id| !asked.contains(id))
     {
