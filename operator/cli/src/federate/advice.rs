@@ -284,6 +284,14 @@ fn obstacles(
             "Another owner renames the namespace unless it has the grant below, and {advice}."
         )));
     }
+    if draft.has_fences() {
+        lines.extend(
+            draft
+                .first_process_warnings()
+                .iter()
+                .map(|it| clean(&format!("{it}."))),
+        );
+    }
     for budget in found.tight_budgets.iter().filter(|_| draft.has_fences()) {
         lines.push(format!("{budget} allows no eviction now. If that lasts, delete its pods yourself once the status asks for it."));
     }

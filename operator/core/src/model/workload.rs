@@ -36,6 +36,7 @@ mod edition;
 mod error;
 mod failover;
 mod fencing;
+mod first_process;
 mod format1;
 mod forwarding;
 mod grace;
