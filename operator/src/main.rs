@@ -3,7 +3,7 @@
 use std::{
     io::{self, IsTerminal as _, Write as _},
     net::SocketAddr,
-    path::Path,
+    path::{Path, PathBuf},
     process::ExitCode,
 };
 
@@ -13,11 +13,11 @@ use hanse_operator::{
     backup, cluster,
     environment::Environment,
     fence, gateway,
-    ops::{admission::AdmissionWebhook, probe, telemetry},
+    ops::{admission::AdmissionWebhook, alias, probe, telemetry},
     peer::TcpNetwork,
     run::Operator,
     settings::{
-        Action, Arguments, FenceArguments, LogFormat, RunArguments, Settings, VolumeArguments,
+        Action, FenceArguments, LogFormat, RunArguments, Settings, VolumeArguments,
         WitnessArguments, gateway::GatewayArguments,
     },
 };
@@ -29,11 +29,29 @@ use tracing::{info, warn};
 /// half of the default. Only the touched pages take memory.
 const STACK_BYTES: usize = 32 << 20;
 
+/// Joins Kubernetes clusters of independent owners into one federation without a hub.
+#[derive(Parser)]
+#[command(name = "hanse-operator", version)]
+enum Subcommand {
+    #[command(flatten)]
+    Public(Action),
+    /// Answer the DNS names of the namespace SHOWN with the Services of the namespace REAL. The operator starts it for a rehearsal.
+    #[command(hide = true)]
+    AliasNames { real: String, shown: String },
+    /// Copy /etc/hosts to TARGET, with the namespace SHOWN instead of REAL. It runs as an init container in a rehearsal.
+    #[command(hide = true)]
+    AliasHosts {
+        real: String,
+        shown: String,
+        target: PathBuf,
+    },
+}
+
 fn main() -> ExitCode {
-    let action = Arguments::parse().action;
+    let subcommand = Subcommand::parse();
     let result = runtime()
         .context("failed to start the runtime")
-        .and_then(|runtime| runtime.block_on(Box::pin(act(action))));
+        .and_then(|runtime| runtime.block_on(Box::pin(start(subcommand))));
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -48,6 +66,18 @@ fn runtime() -> io::Result<Runtime> {
         .thread_stack_size(STACK_BYTES)
         .enable_all()
         .build()
+}
+
+async fn start(subcommand: Subcommand) -> anyhow::Result<()> {
+    match subcommand {
+        Subcommand::Public(action) => act(action).await,
+        Subcommand::AliasNames { real, shown } => match alias::serve(&real, &shown).await? {},
+        Subcommand::AliasHosts {
+            real,
+            shown,
+            target,
+        } => alias::write_hosts(&real, &shown, &target),
+    }
 }
 
 async fn act(action: Action) -> anyhow::Result<()> {

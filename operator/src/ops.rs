@@ -8,6 +8,8 @@
 
 pub mod admin;
 pub mod admission;
+#[doc(hidden)]
+pub mod alias;
 mod door;
 #[cfg(test)]
 mod fixture;

@@ -319,3 +319,27 @@ impl Entropy {
         (self.0)()
     }
 }
+
+/// The values of a setting in this machine's `/etc/resolv.conf`.
+#[doc(hidden)]
+#[must_use]
+pub fn resolver_setting(name: &str) -> Vec<String> {
+    let text = fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
+    let lines = text.lines().filter_map(|line| line.strip_prefix(name));
+    lines
+        .flat_map(str::split_whitespace)
+        .map(str::to_owned)
+        .collect()
+}
+
+/// The end of all names in the cluster of this pod.
+#[doc(hidden)]
+#[must_use]
+pub fn cluster_domain() -> String {
+    let searches = resolver_setting("search");
+    let domain = searches.iter().find_map(|it| it.strip_prefix("svc."));
+    domain
+        .unwrap_or("cluster.local")
+        .trim_end_matches('.')
+        .to_owned()
+}

@@ -396,6 +396,9 @@ fn grant(draft: &WorkloadSpec, own: &str, namespace: &str, partners: &[&str]) ->
         format!("      keepNamespaces: [{}]", json!(namespace)),
         format!("      podSecurity: {level:?}"),
         "      gateway: true".to_owned(),
+        "      # Allows rehearsals: a second, isolated copy of the pods and claims, and a check Job of the guest. With the chart value".to_owned(),
+        "      # rbac.exec, it also allows shells in the guest's pods.".to_owned(),
+        "      visibility: Exec".to_owned(),
         "      kinds:".to_owned(),
     ];
     for of in draft.kinds() {

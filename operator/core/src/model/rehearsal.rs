@@ -1,12 +1,16 @@
 //! A rehearsal starts the newest copy of a workload in an isolated namespace of a follower, beside production. [`Scene`] makes its objects.
 
 mod database;
+mod names;
+mod resolver;
 mod scene;
 #[cfg(test)]
 mod tests;
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use self::resolver::{RESOLVER, RESOLVER_PORT};
 pub use self::scene::{CHECK_JOB, PROBE_JOB, REHEARSAL_LABEL, Scene};
 use crate::{json::Json, rollout::Verdict};
 

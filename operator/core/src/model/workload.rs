@@ -114,6 +114,7 @@ pub use preference::{
     Rebalance, Weight,
 };
 pub use references::references;
+pub(crate) use rename::NAMESPACE_FILE;
 pub use retention::{Departure, EXTERNAL_ANNOTATION, TEMPLATE_CLAIM_ANNOTATION};
 pub(crate) use revisions::Portion;
 pub use revisions::Revisions;

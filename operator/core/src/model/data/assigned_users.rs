@@ -69,8 +69,10 @@ pub(crate) fn leave_users_in_pod(pod: &mut Value, image: &str) {
             .into_iter()
             .flatten()
         {
-            let has_default_user =
-                user_of(container) == Some(0) || container["args"][0] == "await-isolation";
+            let has_default_user = user_of(container) == Some(0)
+                || ["await-isolation", "alias-hosts", "alias-names"]
+                    .iter()
+                    .any(|it| container["args"][0] == *it);
             if container["image"] == image && has_default_user {
                 set_user(container, user);
             }

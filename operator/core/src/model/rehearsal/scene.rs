@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde_json::{Map, Value, json};
 
+use super::names::{HOSTS, HOSTS_FILE, check_namespace_file, disguise};
 use crate::{
     id::WorkloadKey,
     isolation::{POD_SECURITY_PREFIX, dns_rules},
@@ -136,17 +136,20 @@ impl<'a> Scene<'a> {
         json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": self.production}}, "podSelector": {"matchLabels": labels}})
     }
 
-    /// The container that ends once its pod reaches neither the operator nor any of the `other` addresses. A quota may demand a limit
-    /// for the CPU, and a tenth of a core is enough to dial.
+    /// The container that ends once its pod reaches neither the operator nor any of the `other` addresses.
     pub(super) fn probe(&self, other: &[&str]) -> Value {
         let operator = self.operator.ask.split(',').next().unwrap_or_default();
-        let arguments = [&["await-isolation", operator], other].concat();
+        self.container(PROBE_JOB, &[&["await-isolation", operator], other].concat())
+    }
+
+    /// A small container of the operator's image. A quota may demand a limit for the CPU, and a tenth of a core is enough.
+    pub(super) fn container(&self, name: &str, arguments: &[&str]) -> Value {
         let security = json!({
             "runAsNonRoot": true, "runAsUser": 65532, "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
             "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
         });
         json!({
-            "name": PROBE_JOB, "image": self.operator.image, "args": arguments,
+            "name": name, "image": self.operator.image, "args": arguments,
             "securityContext": security, "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "100m", "memory": "64Mi"}},
         })
     }
@@ -224,21 +227,25 @@ impl<'a> Scene<'a> {
             }
             // An annotation may publish a host name, copy a Secret, or give a cloud's identity.
             object["metadata"] = only(&object["metadata"], &["name", "labels"]);
-            self.rename(&mut object);
+            check_namespace_file(&object).map_err(|cause| format!("{manifest} {cause}"))?;
             match manifest.kind.as_str() {
                 "PersistentVolumeClaim" => object = Self::empty_claim(&object),
-                "Service" => make_internal(&mut object["spec"]),
+                "Service" => {
+                    make_internal(&mut object["spec"]);
+                    // The cluster's own resolver follows an `externalName`.
+                    rename(&mut object["spec"], &self.production, &self.namespace);
+                }
                 "Deployment" if spec.placement.mode != Mode::Single => {
                     object["spec"]["replicas"] = json!(1);
                 }
                 _ => {}
             }
-            if let Some(pod) = kind
-                .pod_pointer()
-                .and_then(|pointer| object.pointer_mut(pointer))
-            {
-                self.confine(pod)
-                    .map_err(|cause| format!("{manifest} {cause}"))?;
+            if kind.has_pods() {
+                self.confine(
+                    &mut object["spec"]["template"],
+                    manifest.kind == "StatefulSet",
+                )
+                .map_err(|cause| format!("{manifest} {cause}"))?;
             }
             objects.push(object);
         }
@@ -249,14 +256,15 @@ impl<'a> Scene<'a> {
     pub fn check_job(&self, written: &str) -> Result<Value, String> {
         let mut written: Value = serde_json::from_str(written)
             .map_err(|error| format!("the check is no Job: {error}"))?;
-        self.rename(&mut written);
+        // The owner need not know the name that a host gives the namespace.
+        rename(&mut written, self.key.namespace.as_str(), &self.production);
         if !GroupKind::of(&written).is("batch", "Job")
             || !written["spec"]["template"]["spec"]["containers"].is_array()
         {
             return Err("the check must be a Job with containers".to_owned());
         }
         let template = &mut written["spec"]["template"];
-        self.confine(&mut template["spec"])
+        self.confine(template, false)
             .map_err(|cause| format!("the check {cause}"))?;
         let mut check = job(CHECK_JOB, template);
         check["spec"]["backoffLimit"] =
@@ -265,10 +273,16 @@ impl<'a> Scene<'a> {
     }
 
     /// An enforcer may isolate a new pod only after a moment, so each pod waits for its own isolation.
-    fn confine(&self, pod: &mut Value) -> Result<(), String> {
-        if !pod.is_object() {
+    fn confine(&self, template: &mut Value, has_domain: bool) -> Result<(), String> {
+        if !is_template(template) {
             return Err("has no pod".to_owned());
         }
+        let writer = self.container(
+            HOSTS,
+            &["alias-hosts", &self.namespace, &self.production, HOSTS_FILE],
+        );
+        disguise(template, &self.production, has_domain, writer)?;
+        let pod = &mut template["spec"];
         let containers = || items(pod, "/containers").chain(items(pod, "/initContainers"));
         let uses_node = ["hostNetwork", "hostPID", "hostIPC"]
             .iter()
@@ -298,42 +312,32 @@ impl<'a> Scene<'a> {
         yield_to_production(pod);
         Ok(())
     }
+}
 
-    /// Points each name of the form `SERVICE.NAMESPACE.svc` to the rehearsal.
-    fn rename(&self, object: &mut Value) {
-        let names = [self.key.namespace.as_str(), &self.namespace]
-            .map(|namespace| format!(".{namespace}.svc"));
-        replace_in(object, &names);
-        if object["kind"] != "Secret" {
-            return;
-        }
-        for value in object
-            .get_mut("data")
-            .and_then(Value::as_object_mut)
-            .into_iter()
-            .flat_map(Map::values_mut)
-        {
-            let decoded = value
-                .as_str()
-                .and_then(|text| String::from_utf8(BASE64_STANDARD.decode(text).ok()?).ok());
-            if let Some(plain) = decoded {
-                *value = json!(BASE64_STANDARD.encode(plain.replace(&names[0], &names[1])));
-            }
-        }
-    }
+/// Whether the fields that a rehearsal edits have their types. A check Job has passed no validation.
+fn is_template(template: &Value) -> bool {
+    let is_object_or_null = |value: &Value| value.is_object() || value.is_null();
+    let metadata = &template["metadata"];
+    let mut containers =
+        items(template, "/spec/containers").chain(items(template, "/spec/initContainers"));
+    template["spec"].is_object()
+        && is_object_or_null(metadata)
+        && is_object_or_null(&metadata["annotations"])
+        && containers.all(Value::is_object)
 }
 
 pub(super) fn policy(name: &str, spec: &Value) -> Value {
     json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name}, "spec": spec})
 }
 
-fn replace_in(value: &mut Value, names: &[String; 2]) {
+/// Points each name of the form `SERVICE.NAMESPACE.svc` to another namespace.
+fn rename(value: &mut Value, from: &str, to: &str) {
     match value {
-        Value::String(text) => *text = text.replace(&names[0], &names[1]),
-        Value::Array(items) => items.iter_mut().for_each(|item| replace_in(item, names)),
+        Value::String(text) => *text = text.replace(&format!(".{from}.svc"), &format!(".{to}.svc")),
+        Value::Array(items) => items.iter_mut().for_each(|item| rename(item, from, to)),
         Value::Object(fields) => fields
             .values_mut()
-            .for_each(|field| replace_in(field, names)),
+            .for_each(|field| rename(field, from, to)),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }

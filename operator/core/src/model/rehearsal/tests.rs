@@ -74,8 +74,6 @@ fn nothing_of_a_rehearsal_leads_out_of_its_namespace() {
         "publish",
         "high",
         "hostPort",
-        "db.shop.svc",
-        "ZGIuc2hvcC5zdmM=",
         "LoadBalancer",
         "nodePort",
         "production",
@@ -85,9 +83,41 @@ fn nothing_of_a_rehearsal_leads_out_of_its_namespace() {
 }
 
 #[test]
+fn the_pods_get_the_names_of_a_failover() {
+    let variable =
+        json!({"name": "HERE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}});
+    let pod = json!({"subdomain": "web", "containers": [{"name": "web", "args": ["db.shop.svc"], "env": [variable]}]});
+    let object = rehearsed(vec![web(&pod)]).unwrap().remove(0);
+    let object = in_a_guests_follower(|scene| scene.with_resolver(&object, "10.0.0.9", "example"));
+    let template = &object["spec"]["template"];
+    let container = &template["spec"]["containers"][0];
+    assert_eq!(container["args"], json!(["db.shop.svc"]));
+    assert_eq!(
+        container["env"][0]["valueFrom"]["fieldRef"]["fieldPath"],
+        "metadata.annotations['hanse.dev/rehearsed-namespace']"
+    );
+    assert_eq!(
+        template["metadata"]["annotations"]["hanse.dev/rehearsed-namespace"],
+        "acme--shop"
+    );
+    assert_eq!(container["volumeMounts"][0]["mountPath"], "/etc/hosts");
+    assert_eq!(
+        template["spec"]["dnsConfig"],
+        json!({
+            "nameservers": ["10.0.0.9"], "searches": ["acme--shop.svc.example", "svc.example", "example"],
+            "options": [{"name": "ndots", "value": "5"}],
+        })
+    );
+}
+
+#[test]
 fn a_pod_that_no_policy_confines_is_refused() {
     for (pod, cause) in [
         (json!({"hostNetwork": true}), "a namespace of its node"),
+        (
+            json!({"setHostnameAsFQDN": true}),
+            "the host name of a failover",
+        ),
         (
             json!({"volumes": [{"name": "data", "nfs": {"server": "files", "path": "/"}}]}),
             "`nfs`",

@@ -33,6 +33,8 @@ pub(super) struct Cast<'a> {
     /// The Secret with the password of the movers and of the database's replication.
     pub(super) secret: Option<Value>,
     pub(super) check: Option<Value>,
+    /// Why a start of the application proves nothing.
+    pub(super) doubt: Option<String>,
 }
 
 impl<'a> Cast<'a> {
@@ -71,7 +73,7 @@ impl<'a> Cast<'a> {
         let check = check.map(|job| scene.check_job(job)).transpose()?;
         if verified.is_guest() {
             if verified.consent().pod_security.is_none() {
-                return Err("the grant names a namespace of the host, whose rules would not hold for a rehearsal".to_owned());
+                return Err("the grant names a namespace of the host, whose rules would not hold for a rehearsal: ask for `keepNamespaces` instead".to_owned());
             }
             admit_guest(rehearsals, key, spec, check.as_ref())?;
         }
@@ -87,7 +89,15 @@ impl<'a> Cast<'a> {
             .iter()
             .map(|manifest| Value::from(manifest.object()));
         let (movers, others): (Vec<_>, Vec<_>) = added.partition(is_mover);
+        let own = key.namespace.as_str();
+        let doubt = verified.is_harmfully_renamed().then(|| {
+            let advice = spec.rename_advice(own, &spec.bound_to_namespace(own));
+            format!(
+                "the application has started, but this host renames the namespace, and {advice}"
+            )
+        });
         Ok(Self {
+            doubt,
             limits,
             objects: scene.objects(spec)?,
             movers,

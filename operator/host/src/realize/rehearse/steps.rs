@@ -7,11 +7,14 @@ use hanse_core::{
     health::{self, Health},
     id::WorkloadKey,
     inspection::PodRow,
-    rehearsal::{CHECK_JOB, PROBE_JOB, Scene},
+    rehearsal::{CHECK_JOB, PROBE_JOB, RESOLVER, Scene},
     rollout::Verdict,
     workload::GroupKind,
 };
-use hanse_operator_member::cluster::{CallError, applying, bounded};
+use hanse_operator_member::{
+    cluster::{CallError, applying, bounded},
+    environment::cluster_domain,
+};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::{Api, api::ListParams};
 use serde_json::{Value, json};
@@ -45,6 +48,13 @@ fn refused(cause: impl ToString) -> Stop {
     Verdict::Inconclusive(cause.to_string())
 }
 
+/// The rehearsal's resolver.
+struct Resolver {
+    address: String,
+    /// The end of all names in this cluster.
+    domain: String,
+}
+
 pub(super) struct Run<'a> {
     pub(super) rehearsals: &'a Rehearsals<'a>,
     pub(super) key: &'a WorkloadKey,
@@ -55,14 +65,14 @@ pub(super) struct Run<'a> {
 
 impl Run<'_> {
     pub(super) async fn all(&self, within: Duration) -> Verdict {
-        match timeout(within, Box::pin(self.prepare())).await {
-            Ok(Ok(())) => {}
+        let resolver = match timeout(within, Box::pin(self.prepare())).await {
+            Ok(Ok(resolver)) => resolver,
             Ok(Err(stop)) => return stop,
             Err(_) => return refused(self.overdue()),
-        }
+        };
         let left = within.saturating_sub(self.began.elapsed());
-        match timeout(left, Box::pin(self.start())).await {
-            Ok(Ok(())) => Verdict::Passed,
+        match timeout(left, Box::pin(self.start(&resolver))).await {
+            Ok(Ok(())) => self.cast.doubt.as_ref().map_or(Verdict::Passed, refused),
             Ok(Err(stop)) => stop,
             Err(_) => Verdict::Failed(self.overdue()),
         }
@@ -81,7 +91,7 @@ impl Run<'_> {
     }
 
     /// Makes the namespace, and proves its isolation. No Secret and no data is there before that.
-    async fn prepare(&self) -> Result<(), Stop> {
+    async fn prepare(&self) -> Result<Resolver, Stop> {
         let production = self
             .read("", ("", "Namespace"), &self.scene.production)
             .await
@@ -91,17 +101,32 @@ impl Run<'_> {
         for object in self.cast.limits.iter().chain(&self.scene.policies()) {
             self.apply(object).await?;
         }
-        self.apply(&self.scene.probe_job()).await?;
+        let [service, deployment] = self.scene.resolver();
+        for object in [&self.scene.probe_job(), &service, &deployment] {
+            self.apply(object).await?;
+        }
         if !self
             .await_job(PROBE_JOB, "the proof of the isolation")
             .await
         {
             return Err(refused(NOT_ENFORCED));
         }
-        Ok(())
+        self.await_ready(&deployment).await;
+        let service = self
+            .read(&self.scene.namespace, ("", "Service"), RESOLVER)
+            .await;
+        let address = service.map_err(refused)?["spec"]["clusterIP"].take();
+        Ok(Resolver {
+            address: address.as_str().unwrap_or_default().to_owned(),
+            domain: cluster_domain(),
+        })
     }
 
-    async fn start(&self) -> Result<(), Stop> {
+    async fn start(&self, resolver: &Resolver) -> Result<(), Stop> {
+        let resolving = |object| {
+            self.scene
+                .with_resolver(object, &resolver.address, &resolver.domain)
+        };
         let cast = self.cast;
         let (running, passive): (Vec<_>, Vec<_>) = cast
             .objects
@@ -121,7 +146,7 @@ impl Run<'_> {
             Box::pin(self.clone_database(name)).await?;
         }
         for object in &running {
-            self.apply(object).await?;
+            self.apply(&resolving(object)).await?;
         }
         for object in running {
             self.await_ready(object).await;
@@ -130,7 +155,7 @@ impl Run<'_> {
         self.rehearsals
             .note(self.key, |progress| progress.ready_seconds = seconds);
         if let Some(check) = &cast.check {
-            self.apply(check).await?;
+            self.apply(&resolving(check)).await?;
             if !self.await_job(CHECK_JOB, "the check").await {
                 return Err(Verdict::Failed("the check Job has failed".to_owned()));
             }
