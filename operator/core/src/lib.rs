@@ -35,13 +35,13 @@ pub use ledger::{
     certificate, command, fingerprint, gateway, governance, invariants, quorum, state,
 };
 pub use liveness::{active, election, failsafe, fence, lease, suspicion};
-#[doc(hidden)]
-pub use model::watermark;
 pub use model::{
     attestation, capacity, cause, data, description, domain, exported, grant, health, isolation,
     jurisdiction, price, reason, rehearsal, report, rights, rollout, selector, source, tenure,
     traffic, usage, workload, zone,
 };
+#[doc(hidden)]
+pub use model::{limits, watermark};
 pub use proof::{audit_report, backup, checkpoint, evidence, known_owners, statement};
 pub use query::{checkup, inquiry, inspection, offers, trial};
 

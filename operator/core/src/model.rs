@@ -12,6 +12,8 @@ pub mod grant;
 pub mod health;
 pub mod isolation;
 pub mod jurisdiction;
+#[doc(hidden)]
+pub mod limits;
 pub mod price;
 pub mod reason;
 pub mod rehearsal;

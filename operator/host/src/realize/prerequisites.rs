@@ -1,10 +1,10 @@
-//! Gives a workload's objects this cluster's names for their classes, and the `SELinux` level and the zones that its nodes need. Looks for
+//! Gives a workload's objects this cluster's names for their classes, the `SELinux` level and the zones that its nodes need, and resources that its namespace admits. Looks for
 //! the prerequisites of a source's application before a failover needs them.
 
 use std::{sync::Arc, time::Duration};
 
 use hanse_core::{
-    data::{DeviceZones, separates_pods, share_selinux_level},
+    data::{DeviceZones, is_mover, separates_pods, share_selinux_level},
     source::{Classes, Prerequisite},
     workload::{GroupKind, WorkloadSpec},
 };
@@ -15,7 +15,12 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{build::Built, objects::id::ObjectId, state::Missing, stores::Stores};
+use super::{
+    build::{Built, defaults::container_defaults},
+    objects::id::ObjectId,
+    state::Missing,
+    stores::Stores,
+};
 
 /// No watch shows these cluster-scoped objects.
 const SEARCH_EVERY: Duration = Duration::from_secs(30);
@@ -86,6 +91,9 @@ fn account_of<'a>(spec: &'a WorkloadSpec, binding: &Prerequisite) -> &'a str {
 
 impl Prerequisites<'_> {
     pub(super) async fn check(&self, built: &mut Built<'_>) -> Result<Checked, CallError> {
+        if built.verified.spec().data.is_some() || built.verified.fence().is_some() {
+            self.fit_containers(built).await?;
+        }
         if built.verified.spec().copies_volumes() {
             let nodes = self.nodes().await?;
             built.separates_pods = nodes.separates_pods;
@@ -149,6 +157,47 @@ impl Prerequisites<'_> {
             missing: found.words,
             is_searched: true,
         })
+    }
+
+    /// Fits the fences, the guards and the movers to the limits of their namespace, which this round may be about to create.
+    async fn fit_containers(&self, built: &mut Built<'_>) -> Result<(), CallError> {
+        let (consent, stores) = (built.verified.consent(), self.stores);
+        let mut limits = match stores.limits.of(stores.client, &consent.namespace).await {
+            Ok(limits) => limits,
+            Err(error) => {
+                let last = stores
+                    .workloads
+                    .with(built.verified.key(), |state| state.limits.clone());
+                *last.ok_or(error)?
+            }
+        };
+        let own = built
+            .objects
+            .iter()
+            .filter(|it| it.id.is("", "LimitRange") || it.id.is("", "ResourceQuota"));
+        let quota = &consent.limits.quota;
+        let granted = [
+            json!({"spec": {"hard": quota}}),
+            json!({"spec": container_defaults(quota)}),
+        ];
+        for object in own.map(|it| &it.object).chain(&granted) {
+            limits.add(object);
+        }
+        for wanted in &mut built.objects {
+            if is_mover(&wanted.object) {
+                limits.fit_whole(&mut wanted.object);
+            } else {
+                limits.fit_additions(&mut wanted.object);
+            }
+        }
+        stores.workloads.update(built.verified.key(), |state| {
+            let has_changed = state.limits.as_deref().is_some_and(|last| *last != limits);
+            if let Some(record) = state.record.as_mut().filter(|_| has_changed) {
+                record.objects.clear();
+            }
+            state.limits = Some(limits.into());
+        });
+        Ok(())
     }
 
     async fn search(

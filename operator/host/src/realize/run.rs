@@ -65,6 +65,7 @@ pub fn run<'a>(
         let agenda = &Agenda::new();
         let objects = &Objects::new(cluster.client.clone());
         let stores = Stores {
+            limits: super::objects::limits::KnownLimits::default(),
             cluster,
             client: &cluster.client,
             uplink,

@@ -41,6 +41,8 @@ pub(super) struct WorkloadState {
     pub(super) unschedulable: Option<Unschedulable>,
     pub(super) told: Option<Told>,
     pub(super) missing: Option<Box<Missing>>,
+    /// The limits to which its applied objects are fitted.
+    pub(super) limits: Option<Box<hanse_core::limits::NamespaceLimits>>,
     /// The removal under way, which needs no further certificate.
     pub(super) certified_removal: Option<Removal>,
 }

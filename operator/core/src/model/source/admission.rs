@@ -8,6 +8,7 @@ use super::{Hold, selection::claims_of_set};
 use crate::{
     data::{DATA_LABEL, Guard, leave_users_in_pod, share_level_in},
     id::{PublicKey, WorkloadKey},
+    limits::NamespaceLimits,
     model::fields::{items, text},
     workload::{FenceImage, GroupKind, WorkloadSpec, add_fences, is_fence},
 };
@@ -17,6 +18,11 @@ const TERMS_ANNOTATION: &str = "hanse.dev/fence";
 
 /// The label of a pod in a dry run that tests the webhook, with the workload's id.
 const TEST_LABEL: &str = "hanse.dev/fence-test";
+
+const TRIAL_PREFIX: &str = "hanse-fence-trial-";
+
+/// The fields of a container that the admission plugins `LimitRanger` and `AlwaysPullImages` fill, and then demand.
+const FILLED_FIELDS: [&str; 2] = ["imagePullPolicy", "resources"];
 
 /// The fields of a pod that decide whether it is admitted, on which nodes it may run, and which addresses it reaches.
 const TRIED_FIELDS: [&str; 13] = [
@@ -97,7 +103,8 @@ impl Admission {
             || is_required && !tests_hold && hold.covers(pod)
     }
 
-    /// Gives a pod its additions. A second call renews the fences, because another webhook may have added a container of another user.
+    /// Gives a pod its additions. A second call renews the fences, because another webhook may have added a container of another user. The
+    /// fences keep the fields that the API server has filled in between.
     pub fn add_to(&self, pod: &mut Value) {
         let terms = self.terms(pod);
         let guard = self.guard_for(pod);
@@ -122,12 +129,38 @@ impl Admission {
         let Some(spec) = pod["spec"].as_object_mut() else {
             return;
         };
+        let mut earlier = Vec::new();
         if let Some(containers) = spec.get_mut("initContainers").and_then(Value::as_array_mut) {
-            containers.retain(|container| !is_fence(container));
+            earlier.extend(containers.extract_if(.., |container| is_fence(container)));
         }
         let is_paused = guard.is_some_and(|guard| guard.pauses);
         add_fences(spec, &fence, &self.member, &self.workload, grace, is_paused);
+        let containers = pod["spec"]["initContainers"]
+            .as_array_mut()
+            .into_iter()
+            .flatten();
+        for (fence, old) in containers
+            .filter(|it| is_fence(it))
+            .zip(earlier.iter().cycle())
+        {
+            for field in FILLED_FIELDS
+                .into_iter()
+                .filter(|field| !old[field].is_null())
+            {
+                fence[field] = old[field].clone();
+            }
+        }
         pod["metadata"]["annotations"][TERMS_ANNOTATION] = json!(terms);
+    }
+
+    /// Fits the additions of a pod to its namespace.
+    #[doc(hidden)]
+    pub fn fit(pod: &mut Value, limits: &NamespaceLimits) {
+        if text(pod, "/metadata/name").starts_with(TRIAL_PREFIX) {
+            limits.fit_whole(pod);
+        } else {
+            limits.fit_additions(pod);
+        }
     }
 
     /// Whether a pod has the additions that it would get now.
@@ -200,7 +233,7 @@ impl Admission {
         }
         metadata["labels"][TEST_LABEL] = json!(self.workload.id());
         let hash = Sha256::digest(json!([metadata, spec]).to_string());
-        metadata["name"] = json!(format!("hanse-fence-trial-{}", hex::encode(&hash[..5])));
+        metadata["name"] = json!(format!("{TRIAL_PREFIX}{}", hex::encode(&hash[..5])));
         Some(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
     }
 

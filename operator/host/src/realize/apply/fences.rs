@@ -3,6 +3,7 @@
 
 use hanse_core::{
     data::{with_running_database_fence, with_running_guard},
+    limits::with_running_resources,
     workload::{has_same_pods, with_running_fences},
 };
 use hanse_crds::names;
@@ -36,8 +37,9 @@ impl Round<'_> {
         }
         let guarded = with_running_guard(&built.object, &live);
         let wanted = guarded.as_ref().unwrap_or(&built.object);
-        let Some(kept) = with_running_fences(wanted, &live, names::FIELD_MANAGER).or(guarded)
-        else {
+        let fenced = with_running_fences(wanted, &live, names::FIELD_MANAGER).or(guarded);
+        let wanted = fenced.as_ref().unwrap_or(&built.object);
+        let Some(kept) = with_running_resources(wanted, &live).or(fenced) else {
             return Ok(());
         };
         // Only the API server knows the template with its defaults and mutations.

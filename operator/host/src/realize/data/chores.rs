@@ -59,12 +59,17 @@ impl Copies<'_> {
         Next::After(PULL_EVERY)
     }
 
-    /// Applies `object` with the rights of the workload's manifests, and returns it as the API server has it.
+    /// Applies an `object` of Hanse's own with the rights of the workload's manifests, and returns it as the API server has it.
     pub(super) async fn put(&self, namespace: &str, object: &Value) -> Result<Value, CallError> {
         let actor = Actor::of(self.stores.cluster);
         let (id, how) = (ObjectId::of_object(namespace, object), applying());
         let (objects, write) = (self.stores.objects, Write::Apply(&how));
-        objects.write(&id, "v1", object, write, actor).await
+        let mut object = object.clone();
+        if id.group_kind().has_pods() {
+            let limits = self.stores.limits.of(self.stores.client, namespace).await?;
+            limits.fit_whole(&mut object);
+        }
+        objects.write(&id, "v1", &object, write, actor).await
     }
 
     /// The object as JSON; null if it does not exist.

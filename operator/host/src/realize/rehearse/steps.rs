@@ -7,6 +7,7 @@ use hanse_core::{
     health::{self, Health},
     id::WorkloadKey,
     inspection::PodRow,
+    limits::NamespaceLimits,
     rehearsal::{CHECK_JOB, PROBE_JOB, RESOLVER, Scene},
     rollout::Verdict,
     workload::GroupKind,
@@ -389,6 +390,13 @@ impl Run<'_> {
         let (id, how) = (ObjectId::of_object(namespace, object), applying());
         let mut object = object.clone();
         self.rehearsals.stores.leave_users(self.key, &mut object);
+        let mut limits = NamespaceLimits::default();
+        self.cast.limits.iter().for_each(|it| limits.add(it));
+        if id.name == RESOLVER || id.kind == "Job" && id.name != CHECK_JOB {
+            limits.fit_whole(&mut object);
+        } else {
+            limits.fit_additions(&mut object);
+        }
         let written = self
             .rehearsals
             .stores

@@ -47,6 +47,9 @@ pub async fn with_additions(
         {
             let mut pod = new.clone();
             admission.add_to(&mut pod);
+            let namespace = request["namespace"].as_str().unwrap_or_default();
+            let limits = crate::realize::objects::limits::read(client, namespace).await?;
+            hanse_core::source::Admission::fit(&mut pod, &limits);
             return Ok(Some(pod));
         }
     }
