@@ -27,6 +27,8 @@ pub(crate) mod delegation;
 mod line;
 mod member;
 
+pub(crate) use self::cluster::may_create;
+
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 
 /// Check a cluster before or after installation.

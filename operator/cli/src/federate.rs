@@ -1,6 +1,7 @@
 //! `kubectl hanse federate`: prints the workload that takes over a running application.
 
 mod advice;
+mod dry_run;
 mod find;
 mod restore;
 mod take_over;
@@ -164,7 +165,16 @@ pub(crate) async fn run(
                 .map(|error| error.to_string()),
         );
     }
-    let setting = Setting::read(&client, namespace, &status).await?;
+    let mut setting = Setting::read(&client, namespace, &status).await?;
+    let key = format!(
+        "{}/{namespace}/{}",
+        setting.owner_of(&found.source),
+        federate.name
+    );
+    if let Some(key) = key.parse().ok().filter(|_| refusals.is_empty()) {
+        setting.refused_pods =
+            Box::pin(dry_run::obstacles(&client, &key, &draft, &setting.limits)).await;
+    }
     streams.explain(&advice::text(&draft, &spec, &found, &setting))?;
     refusals.extend(setting.danger(&draft));
     if !refusals.is_empty() {

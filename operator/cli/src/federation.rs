@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// For one request. A working API server answers a list in a second.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) const FEDERATIONS: &str = "federations.hanse.dev";
 pub(crate) const SESSIONS: &str = "sessions.hanse.dev";

@@ -176,7 +176,11 @@ pub(super) async fn installer_rights(client: &Client, namespace: &str) -> Result
     })
 }
 
-async fn may_create(client: &Client, name: &str, namespace: Option<&str>) -> Result<bool, Failure> {
+pub(crate) async fn may_create(
+    client: &Client,
+    name: &str,
+    namespace: Option<&str>,
+) -> Result<bool, Failure> {
     let (resource, group) = name.split_once('.').unwrap_or((name, ""));
     let mut review = SelfSubjectAccessReview::default();
     review.spec.resource_attributes = Some(ResourceAttributes {

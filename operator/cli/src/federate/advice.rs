@@ -1,6 +1,9 @@
 //! All obstacles to the protection of an application, each with its remedy, and the outage and the loss to expect.
 
-use hanse_core::workload::{Consistency, GroupKind, Mode, PodSecurity, SOURCE_LABEL, WorkloadSpec};
+use hanse_core::{
+    limits::NamespaceLimits,
+    workload::{Consistency, GroupKind, Mode, PodSecurity, SOURCE_LABEL, Source, WorkloadSpec},
+};
 use hanse_crds::{FederationStatus, Lease, Member};
 use k8s_openapi::api::{
     admissionregistration::v1::ValidatingAdmissionPolicy,
@@ -48,6 +51,9 @@ pub(super) struct Setting {
     has_policy: Option<bool>,
     voters: usize,
     clusters: Vec<Cluster>,
+    pub(super) limits: NamespaceLimits,
+    /// Why the API server refuses pods with Hanse's containers.
+    pub(super) refused_pods: Vec<String>,
 }
 
 /// A member that is not revoked, and no witness.
@@ -129,7 +135,18 @@ impl Setting {
             }),
             voters: status.voters.len(),
             clusters: clusters.collect(),
+            limits: super::dry_run::limits_of(client, namespace).await,
+            refused_pods: Vec::new(),
         })
+    }
+
+    /// The owner of the source's cluster; empty if that cluster is no member.
+    pub(super) fn owner_of(&self, source: &Source) -> &str {
+        let here = self
+            .clusters
+            .iter()
+            .find(|it| it.name == source.member.as_str());
+        here.map_or("", |cluster| &cluster.owner)
     }
 
     /// Why a mover would harm the running application here.
@@ -164,11 +181,7 @@ pub(super) fn text(
     found: &Found,
     setting: &Setting,
 ) -> String {
-    let here = setting
-        .clusters
-        .iter()
-        .find(|cluster| cluster.name == found.source.member.as_str());
-    let own = here.map_or("", |cluster| &cluster.owner);
+    let own = setting.owner_of(&found.source);
     let partners: Vec<_> = written["placement"]["owners"]
         .as_array()
         .into_iter()
@@ -188,7 +201,7 @@ pub(super) fn text(
             "Obstacles:",
             obstacles(draft, found, setting, own, &partners),
         ),
-        ("Warnings:", warnings(draft, found)),
+        ("Warnings:", warnings(draft, found, setting)),
         ("Each other host needs:", needs(draft, found)),
         (
             "Each other owner needs this grant in the chart's values:",
@@ -221,7 +234,7 @@ fn obstacles(
     own: &str,
     partners: &[&str],
 ) -> Vec<String> {
-    let mut lines = Vec::new();
+    let mut lines = setting.refused_pods.clone();
     if setting.is_labelled != Some(true) {
         let namespace = &setting.namespace;
         lines.push(format!("The namespace needs this label: kubectl label namespace {namespace} {SOURCE_LABEL}=allowed"));
@@ -298,7 +311,7 @@ fn obstacles(
     lines
 }
 
-fn warnings(draft: &WorkloadSpec, found: &Found) -> Vec<String> {
+fn warnings(draft: &WorkloadSpec, found: &Found, setting: &Setting) -> Vec<String> {
     let may_run_twice = draft.placement.mode != Mode::Single;
     let singletons = found
         .capture
@@ -318,7 +331,12 @@ fn warnings(draft: &WorkloadSpec, found: &Found) -> Vec<String> {
              history. That is expected if no Helm installs it, as with Argo CD. Otherwise let Helm store its records in Secrets here."
         ))
     });
-    singletons.chain(unrecorded).collect()
+    let defaults = setting.limits.has_defaults().then(|| {
+        "A LimitRange gives the containers here their default resources, and each other host has defaults of its own. Set the \
+         resources that the application depends on in its manifests."
+            .to_owned()
+    });
+    singletons.chain(unrecorded).chain(defaults).collect()
 }
 
 /// Whether the object has one pod, which Kubernetes ends before it starts the next pod.

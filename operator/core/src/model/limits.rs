@@ -124,6 +124,12 @@ impl NamespaceLimits {
         }
     }
 
+    /// Whether a container without resources gets some.
+    #[must_use]
+    pub fn has_defaults(&self) -> bool {
+        self.0.iter().any(|rules| rules.default_request.is_some())
+    }
+
     /// Fits the containers that Hanse has added to the pods of an application's `object`.
     pub fn fit_additions(&self, object: &mut Value) {
         for pointer in pod_pointers(object) {
