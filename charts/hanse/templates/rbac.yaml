@@ -141,12 +141,10 @@ rules:
     resources: [endpointslices]
     verbs: [list, delete]
   {{- end }}
-  {{- if eq (.Values.capacity | default "Measured") "Measured" }}
-  # To measure how much this cluster can still run.
+  # To learn the nodes' operating systems and zones, and to measure how much this cluster can still run.
   - apiGroups: [""]
     resources: [nodes]
-    verbs: [list, watch]
-  {{- end }}
+    verbs: [list{{ if eq (.Values.capacity | default "Measured") "Measured" }}, watch{{ end }}]
   {{- if .Values.rbac.sources }}
   # To end the backoff of a ReplicaSet whose pods were held.
   - apiGroups: [apps]
