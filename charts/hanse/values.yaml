@@ -175,6 +175,10 @@ rbac:
   # no name here, the operator applies with its own RBAC permissions.
   workloadRole: ""
 
+webhook:
+  # The operators' port that the API server calls with `rbac.sources`: 10250, which the usual firewalls of GKE and EKS admit, or 7449.
+  port: 10250
+
 # The grants of the HostingPolicy `hanse`, which lets other owners run workloads here: docs/guides/hosting.md.
 # [{owner: beta, namespaces: ["*"], preset: Application}]
 hostingPolicy:

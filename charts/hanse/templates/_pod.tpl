@@ -53,7 +53,7 @@ spec:
         - name: admin
           containerPort: 7444
         {{- if .Values.rbac.sources }}
-        - {name: webhook, containerPort: 7449}
+        - {name: webhook, containerPort: {{ (.Values.webhook).port | default 10250 }}}
         {{- end }}
         {{- if (.Values.dns).zones }}
         - {name: dns, containerPort: 7453, protocol: UDP}

@@ -214,7 +214,7 @@ pub struct RunArguments {
     #[arg(long, env = "HANSE_ASSIGNS_USERS")]
     pub assigns_users: bool,
     /// Name of the `MutatingWebhookConfiguration` by which the pods of a source get their fences. The operator then serves that webhook on
-    /// port 7449
+    /// the ports 10250 and 7449
     #[arg(long, env = "HANSE_ADMISSION_WEBHOOK", requires = "fence_image")]
     pub admission_webhook: Option<String>,
     /// Apply namespaced objects by impersonating a service account that is bound to this cluster role in the workload's namespace only. If

@@ -20,6 +20,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use axum::body::{Body, to_bytes};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use futures::future::select_all;
 use hanse_core::id::OwnerName;
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
@@ -42,7 +43,8 @@ use crate::{
     realize::with_additions,
 };
 
-const PORT: u16 = 7449;
+/// Firewalls of managed clusters let the API server reach the port of the kubelet, also in pods. Earlier charts call the other port.
+const PORTS: [u16; 2] = [10_250, 7449];
 
 /// The API server waits 5 s for an answer.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -138,13 +140,10 @@ impl AdmissionWebhook {
         let tls = ServerConfig::builder()
             .with_no_client_auth()
             .with_single_cert(vec![own.cert.der().clone()], key.into())?;
-        let address = hanse_mover::listen::available((Ipv6Addr::UNSPECIFIED, PORT).into());
-        let listener = TcpListener::bind(address)
-            .await
-            .with_context(|| format!("failed to listen on {address}"))?;
+        let listeners = listen().await?;
         let certificate = own.cert.pem();
         tokio::select! {
-            failed = self.accept(listener, Arc::new(tls).into()) => failed,
+            failed = self.accept(&listeners, Arc::new(tls).into()) => failed,
             never = self.keep_published(&certificate) => match never {},
         }
     }
@@ -194,14 +193,15 @@ impl AdmissionWebhook {
 
     async fn accept(
         self: &Arc<Self>,
-        listener: TcpListener,
+        listeners: &[TcpListener],
         tls: TlsAcceptor,
     ) -> Result<Infallible> {
         let seats = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let (open, mut shares) = (Arc::new(Semaphore::new(MAX_OPEN)), Shares::default());
         loop {
             let place = open.clone().acquire_owned().await?;
-            let (stream, peer) = listener.accept().await?;
+            let accepted = listeners.iter().map(|listener| Box::pin(listener.accept()));
+            let (stream, peer) = select_all(accepted).await.0?;
             let Some(share) = shares.admit(peer.ip()) else {
                 continue;
             };
@@ -246,6 +246,23 @@ impl AdmissionWebhook {
             .header("content-type", "application/json")
             .body(review.to_string().into())?)
     }
+}
+
+/// Listens on each free port. An operator in the network of its node finds the port of the kubelet taken.
+async fn listen() -> Result<Vec<TcpListener>> {
+    let mut listeners = Vec::new();
+    for port in PORTS {
+        let address = hanse_mover::listen::available((Ipv6Addr::UNSPECIFIED, port).into());
+        match TcpListener::bind(address).await {
+            Ok(listener) => listeners.push(listener),
+            Err(error) => warn!(%address, %error, "the admission webhook cannot listen"),
+        }
+    }
+    ensure!(
+        !listeners.is_empty(),
+        "failed to listen on the ports {PORTS:?}"
+    );
+    Ok(listeners)
 }
 
 /// `bundle` with `certificate` first, and without its oldest certificates; `None` if it has that certificate.

@@ -30,8 +30,8 @@ pub(super) const CHECK_EVERY: Duration = Duration::from_secs(2);
 /// The kubelet has restarted a container this often after about half a minute.
 const CRASHES_TO_FAIL: u64 = 3;
 
-const NO_WEBHOOK: &str = "its pods get no fence: the API server has to reach port 7449 of the operators, so check the firewall of the \
-    control plane and the chart value `rbac.sources`";
+const NO_WEBHOOK: &str = "its pods get no fence: the API server has to reach the operators' port `webhook.port`, so run \
+    `kubectl hanse check`, and check the chart value `rbac.sources`";
 
 /// The fences that a source's pods are to have.
 pub(super) struct Fencing {
