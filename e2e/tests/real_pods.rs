@@ -47,6 +47,12 @@ async fn the_shop_keeps_its_writes_through_a_drain_and_a_power_loss() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, containerd, etcd and RabbitMQ: `.ci/run charts` runs it"]
+async fn etcd_and_rabbitmq_fail_over_to_another_owner_under_a_quota() -> Result<()> {
+    Box::pin(data::charts::run()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, containerd and BusyBox: `.ci/run admin` runs it"]
 async fn no_mistake_in_the_source_costs_the_copy() -> Result<()> {
     let report = Box::pin(data::admin::cases::mistakes()).await?;

@@ -6,6 +6,7 @@
 pub mod accidents;
 pub mod admin;
 pub mod blog;
+pub mod charts;
 mod disruptions;
 pub mod gray;
 pub mod guest;
