@@ -43,7 +43,7 @@ pub use self::{
     driver::{CustomKind, DATA_LABEL, Driver, Probe, Site},
     guard::{has_other_store, waits_for_a_node, with_running_guard},
     in_place::{CLONED_ANNOTATION, DatabaseSetup, admitted_database},
-    mover::{DATA_NODE_LABEL, is_mover, with_mover_beside},
+    mover::{DATA_NODE_LABEL, SQUEEZED_ANNOTATION, is_mover, squeeze_mover, with_mover_beside},
     plain::{is_added_by_driver, plain_patch},
     pod_patch::with_running_database_fence,
     quorum::{LogPosition, Quorum, QuorumOrders},

@@ -27,6 +27,10 @@ const SIBLING_PORT: u16 = 7448;
 /// The label of the mover and of the pods that mount claims, with the workload's id.
 pub const DATA_NODE_LABEL: &str = "hanse.dev/data-node";
 
+/// The annotation of a mover's pod that has no requests, because its node is full.
+#[doc(hidden)]
+pub const SQUEEZED_ANNOTATION: &str = "hanse.dev/without-requests";
+
 pub(super) const NODE: &str = "kubernetes.io/hostname";
 pub(super) const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 pub(super) const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
@@ -314,6 +318,35 @@ pub fn with_mover_beside(wanted: &Value, running: &Value, pods: &[Value]) -> Val
         object_at(&mut placed, &["spec", "template", "spec", "affinity"])["nodeAffinity"] = nodes;
     }
     placed
+}
+
+/// Takes the requests off the mover `wanted` once the node of its application's pod has had no room for it. It may not run on another node,
+/// so no autoscaler helps. The arguments are those of [`with_mover_beside`]. Returns whether the mover is to run without requests.
+#[doc(hidden)]
+pub fn squeeze_mover(wanted: &mut Value, running: &Value, pods: &[Value]) -> bool {
+    let selector = wanted["spec"]["selector"]["matchLabels"].as_object();
+    let lacks_room = |pod: &Value| {
+        let is_own = selector
+            .into_iter()
+            .flatten()
+            .all(|(label, value)| pod["metadata"]["labels"][label] == *value);
+        let mut terms = items(
+            pod,
+            &format!("/spec/affinity/nodeAffinity/{REQUIRED}/nodeSelectorTerms"),
+        );
+        is_own
+            && terms.any(|term| term["matchFields"].is_array())
+            && items(pod, "/status/conditions").any(|it| it["reason"] == "Unschedulable")
+    };
+    let was_squeezed =
+        running["spec"]["template"]["metadata"]["annotations"][SQUEEZED_ANNOTATION] == "true";
+    if !was_squeezed && !pods.iter().any(lacks_room) {
+        return false;
+    }
+    let template = &mut wanted["spec"]["template"];
+    template["metadata"]["annotations"][SQUEEZED_ANNOTATION] = json!("true");
+    template["spec"]["containers"][0]["resources"]["requests"] = json!({"cpu": "0", "memory": "0"});
+    true
 }
 
 /// The claims that a pod, or a template of pods, mounts.

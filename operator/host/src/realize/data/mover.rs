@@ -6,7 +6,10 @@
 use std::time::Duration;
 
 use hanse_core::{
-    data::{DATA_LABEL, DATA_NODE_LABEL, Role, is_mover, waits_for_a_node, with_mover_beside},
+    data::{
+        DATA_LABEL, DATA_NODE_LABEL, Role, SQUEEZED_ANNOTATION, is_mover, squeeze_mover,
+        waits_for_a_node, with_mover_beside,
+    },
     id::{Digest, WorkloadKey},
 };
 use hanse_operator_member::cluster::agenda::Next;
@@ -59,6 +62,15 @@ impl Orders {
     }
 }
 
+/// The parts of a mover's template that follow its application's pod.
+fn placing(mover: &Value) -> [&Value; 2] {
+    let template = &mover["spec"]["template"];
+    [
+        &template["spec"]["affinity"]["nodeAffinity"],
+        &template["metadata"]["annotations"][SQUEEZED_ANNOTATION],
+    ]
+}
+
 impl Copies<'_> {
     /// Gives each mover of a primary in `built` the node of its application's pod.
     pub(crate) async fn place_movers(&self, built: &mut Built<'_>) {
@@ -97,10 +109,12 @@ impl Copies<'_> {
             } else if follows_pods {
                 let running = self.stores.live.get(&mover.id).unwrap_or_default();
                 mover.object = with_mover_beside(&mover.object, &running, &pods);
-                let nodes =
-                    |it: &Value| it["spec"]["template"]["spec"]["affinity"]["nodeAffinity"].clone();
-                if nodes(&mover.object) != nodes(&running) {
-                    let workloads = self.stores.workloads;
+                let workloads = self.stores.workloads;
+                if squeeze_mover(&mut mover.object, &running, &pods) {
+                    let limits = workloads.with(key, |state| state.limits.clone());
+                    limits.unwrap_or_default().fit_whole(&mut mover.object);
+                }
+                if placing(&mover.object) != placing(&running) {
                     workloads.with(key, |state| {
                         state.record.as_mut()?.objects.remove(&mover.id)
                     });

@@ -244,3 +244,26 @@ fn the_mover_of_a_pod_with_a_gpu_tolerates_its_nodes_and_prefers_their_zone() {
     );
     assert_eq!(steered(files())["affinity"]["nodeAffinity"], Value::Null);
 }
+
+#[test]
+fn a_mover_that_finds_its_pods_node_full_runs_without_requests_from_then_on() {
+    let labels = json!({"hanse.dev/data": "abc"});
+    let container = json!({"resources": {"requests": {"cpu": "100m"}}});
+    let usual = json!({"spec": {"selector": {"matchLabels": labels}, "template": {"spec": {"containers": [container]}}}});
+    let waiting = |term: Value| {
+        let nodes = json!({"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}});
+        json!({"metadata": {"labels": labels}, "spec": {"affinity": {"nodeAffinity": nodes}}, "status": {"conditions": [{"reason": "Unschedulable"}]}})
+    };
+    let mut squeezed = usual.clone();
+    assert!(!squeeze_mover(&mut squeezed, &usual, &[waiting(json!({}))]));
+    assert!(squeeze_mover(
+        &mut squeezed,
+        &usual,
+        &[waiting(json!({"matchFields": []}))]
+    ));
+    assert_eq!(
+        squeezed["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"]["cpu"],
+        "0"
+    );
+    assert!(squeeze_mover(&mut usual.clone(), &squeezed, &[]));
+}
