@@ -26,6 +26,7 @@ mod fence;
 mod flux;
 mod founding;
 mod gitops;
+mod guests;
 mod https;
 mod interface;
 mod lifecycle;
