@@ -25,6 +25,7 @@ const GUEST: Shape = Shape {
     has_budget: false,
     lacks_cluster_dns: false,
     has_made_secret: false,
+    has_limits: false,
     is_fenced: true,
     is_guest: true,
 };

@@ -28,6 +28,8 @@ pub(super) struct Shape {
     /// Whether its pods use the node's resolver, which does not know the cluster's Services.
     pub(super) lacks_cluster_dns: bool,
     pub(super) has_made_secret: bool,
+    /// Whether its namespace has a quota on limits, and a `LimitRange` with bounds.
+    pub(super) has_limits: bool,
     /// Whether it is federated with `--restart`.
     pub(super) is_fenced: bool,
     /// Whether its follower belongs to another owner.
@@ -61,6 +63,7 @@ impl Shape {
             has_made_secret: random.random_bool(0.2),
             is_fenced: random.random_bool(0.7) && storage != Storage::None,
             is_guest: random.random_bool(0.5),
+            has_limits: random.random_bool(0.3),
         }
     }
 
@@ -101,6 +104,7 @@ impl Shape {
             ("budget", self.has_budget),
             ("nodeResolver", self.lacks_cluster_dns),
             ("madeSecret", self.has_made_secret),
+            ("limits", self.has_limits),
         ];
         for (name, _) in switches.iter().filter(|(_, is_on)| *is_on) {
             settings.push(format!("{name}=true"));

@@ -14,3 +14,5 @@ budget: false
 madeSecret: false
 # The pods cannot resolve the cluster's Services.
 nodeResolver: false
+# The namespace has a quota on limits, and a LimitRange with bounds.
+limits: false
