@@ -96,8 +96,8 @@ pub(super) fn protection(owned: &OwnedWorkload, problem: Option<&Problem>) -> Op
         Uncaptured::Stopped(cause) => Some(older(SOURCE_NOT_CAPTURED, cause)),
         Uncaptured::LeftBehind(objects) => {
             let message = format!(
-                "these objects stay in {member} alone: {objects}; add their kinds to the chart value `rbac.extraKinds`, or take them out of \
-                 the release or the selection, and put them into a workload of their own"
+                "these objects stay in {member} alone: {objects}; add their kinds to the chart value `rbac.extraKinds`, or name them in \
+                 `source.exclude`, and put them into a workload of their own if other members need them"
             );
             Some(Finding::new(PROTECTED, false, LEFT_BEHIND, message))
         }

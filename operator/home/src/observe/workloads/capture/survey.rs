@@ -146,7 +146,10 @@ impl Survey {
     ) {
         for object in objects {
             let of = GroupKind::of(object);
-            if !stays_behind_beside(object, application.namespace, self.takes(&of))
+            // Each host limits its namespace by rules of its own.
+            let is_limit = of.is("", "LimitRange") || of.is("", "ResourceQuota");
+            if is_limit
+                || !stays_behind_beside(object, application.namespace, self.takes(&of))
                 || application.source.excludes(object)
             {
                 continue;
