@@ -58,6 +58,7 @@ pub(crate) use self::{
     assigned_users::{assigns_users, leave_users_in_pod},
     cloudnative_pg::SKIP_ARCHIVING,
     decision::Choice,
+    driver::prepend,
     guard::Guard,
     in_place::{make_portable, pooled_database, secrets_of},
     mover::claim_names,

@@ -277,7 +277,7 @@ pub(super) fn owned_by(api_version: &str, kind: &str, owner: &Value) -> Value {
 }
 
 /// Inserts `item` at the start of the list `field` of `object`.
-pub(super) fn prepend(object: &mut Value, field: &str, item: Value) {
+pub(crate) fn prepend(object: &mut Value, field: &str, item: Value) {
     match &mut object[field] {
         Value::Array(items) => items.insert(0, item),
         other => *other = json!([item]),

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{model::fields::items, workload::NAMESPACE_FILE};
+use crate::{data::prepend, model::fields::items, workload::NAMESPACE_FILE};
 
 /// The annotation from which a volume of the downward API reads the follower's namespace.
 const NAMESPACE_ANNOTATION: &str = "hanse.dev/rehearsed-namespace";
@@ -47,13 +47,13 @@ fn write_hosts(pod: &mut Value, mut writer: Value) {
         {
             if items(container, "/volumeMounts").all(|mount| mount["mountPath"] != "/etc/hosts") {
                 let mount = json!({"name": HOSTS, "mountPath": "/etc/hosts", "subPath": "hosts"});
-                put_first(container, "volumeMounts", mount);
+                prepend(container, "volumeMounts", mount);
             }
         }
     }
     writer["volumeMounts"] = json!([{"name": HOSTS, "mountPath": "/written"}]);
-    put_first(pod, "initContainers", writer);
-    put_first(pod, "volumes", json!({"name": HOSTS, "emptyDir": {}}));
+    prepend(pod, "initContainers", writer);
+    prepend(pod, "volumes", json!({"name": HOSTS, "emptyDir": {}}));
 }
 
 /// Refuses an object that reads its namespace from the file beside its account's token, which the API server alone writes.
@@ -78,9 +78,4 @@ fn redirect_downward_api(value: &mut Value) {
         Value::Array(items) => items.iter_mut().for_each(redirect_downward_api),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
-}
-
-fn put_first(holder: &mut Value, list: &str, item: Value) {
-    let others = holder[list].as_array().cloned().unwrap_or_default();
-    holder[list] = [item].into_iter().chain(others).collect();
 }
