@@ -290,9 +290,19 @@ fn obstacles(
             lines.push("With fewer than three voters, the loss of the wrong cluster moves nothing: add a witness (docs/installation/witness.md).".to_owned());
         }
     }
-    let bound = draft.bound_to_namespace(&setting.namespace);
+    lines.extend(obstacles_in_manifests(draft, &setting.namespace, partners));
+    for budget in found.tight_budgets.iter().filter(|_| draft.has_fences()) {
+        lines.push(format!("{budget} allows no eviction now. If that lasts, delete its pods yourself once the status asks for it."));
+    }
+    lines
+}
+
+/// The manifests that depend on the name of their namespace, or on process 1.
+fn obstacles_in_manifests(draft: &WorkloadSpec, namespace: &str, partners: &[&str]) -> Vec<String> {
+    let mut lines = Vec::new();
+    let bound = draft.bound_to_namespace(namespace);
     if !partners.is_empty() && !bound.is_empty() {
-        let advice = draft.rename_advice(&setting.namespace, &bound);
+        let advice = draft.rename_advice(namespace, &bound);
         lines.push(clean(&format!(
             "Another owner renames the namespace unless it has the grant below, and {advice}."
         )));
@@ -304,9 +314,6 @@ fn obstacles(
                 .iter()
                 .map(|it| clean(&format!("{it}."))),
         );
-    }
-    for budget in found.tight_budgets.iter().filter(|_| draft.has_fences()) {
-        lines.push(format!("{budget} allows no eviction now. If that lasts, delete its pods yourself once the status asks for it."));
     }
     lines
 }

@@ -124,7 +124,8 @@ fn kept_names(hosting: &Hosting) -> BTreeSet<Tenant> {
     .collect()
 }
 
-/// Whether a workload of the tenant may run here, or has writes that no other member has. Its claims cannot move to another namespace, so it keeps the namespace that it has.
+/// Whether a workload of the tenant may run here, or has writes that no other member has. Its claims cannot move to another namespace,
+/// so it keeps the namespace that it has.
 fn may_run(tenant: &Tenant, slice: Option<&Slice>) -> bool {
     slice.is_none_or(|slice| {
         let mut placements = tenant.rows(&slice.placements);
