@@ -245,6 +245,7 @@ fn draft_of(spec: &Value, objects: &[Value]) -> Result<WorkloadSpec, String> {
     if let Some(data) = &draft.data {
         data.complete(&mut draft.failover);
     }
+    draft.drop_unreliable_hard_stop();
     draft.complete_interval();
     draft.choose_edition(None, hanse_core::level::Level::NEWEST);
     Ok(draft)

@@ -343,7 +343,14 @@ fn warnings(draft: &WorkloadSpec, found: &Found, setting: &Setting) -> Vec<Strin
          resources that the application depends on in its manifests."
             .to_owned()
     });
-    singletons.chain(unrecorded).chain(defaults).collect()
+    let unstoppable = draft
+        .unstoppable_warning()
+        .map(|warning| clean(&format!("The {warning}.")));
+    singletons
+        .chain(unrecorded)
+        .chain(defaults)
+        .chain(unstoppable)
+        .collect()
 }
 
 /// Whether the object has one pod, which Kubernetes ends before it starts the next pod.

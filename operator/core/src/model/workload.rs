@@ -76,6 +76,7 @@ mod task;
 mod templates;
 mod timetable;
 mod together;
+mod unstoppable;
 mod wave;
 
 pub use audience::{Audience, HostOwners, MAX_OWNERS};
@@ -135,6 +136,8 @@ pub use templates::pod_pointers;
 pub(crate) use timetable::Slot;
 pub use timetable::{MAX_TIMES, ReplicasAt};
 pub use together::DIVIDE_ANNOTATION;
+#[doc(hidden)]
+pub use unstoppable::unstoppable_container;
 pub use wave::{LAST_PASSIVE_WAVE, LAST_WAVE, STOP_ANNOTATION, WAVE_ANNOTATION};
 
 /// The most manifests one workload may carry; the CRD states the same bound.

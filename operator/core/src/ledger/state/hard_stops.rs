@@ -10,9 +10,11 @@ use crate::{
 };
 
 impl Workload {
-    /// Whether each pod in `host` has a fence. The pods of a source have none until it has confirmed them, which needs a hard stop.
+    /// Whether a fence can stop each container in `host`. The pods of a source have none until it has confirmed them, which needs a hard stop.
     pub(crate) fn is_fenced_in(&self, host: &MemberName) -> bool {
-        self.spec.has_fences() && (!self.spec.has_source_in(host) || self.stops_hard())
+        self.spec.has_fences()
+            && (!self.spec.has_source_in(host) || self.stops_hard())
+            && self.spec.unstoppable_warning().is_none()
     }
 
     /// Whether every version that a host may still run has a hard stop.

@@ -122,6 +122,22 @@ impl WorkloadSpec {
         self.overrides.iter().any(|it| it.members.accepts(&label))
     }
 
+    /// The manifests that the overrides change, as each override leaves them. As in [`check_overrides`], an override applies after the
+    /// earlier overrides if it can, and otherwise to the original manifests.
+    pub(super) fn changed_by_overrides(&self) -> Vec<Manifest> {
+        let any = |_: &str| Some("x");
+        let (mut before, mut all) = (self.manifests.clone(), Vec::new());
+        for change in &self.overrides {
+            let changed = change
+                .changed(&before, any)
+                .or_else(|_| change.changed(&self.manifests, any))
+                .unwrap_or_default();
+            all.extend(changed.iter().map(|(_, manifest)| manifest.clone()));
+            replace(&mut before, changed);
+        }
+        all
+    }
+
     /// The specification for a member with these labels; `None` if no override selects it.
     ///
     /// # Errors

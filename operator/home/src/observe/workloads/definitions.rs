@@ -162,6 +162,7 @@ impl Definitions {
         if let Some(stored) = before {
             spec.keep_installed(stored);
         }
+        spec.drop_unreliable_hard_stop();
         spec.choose_edition(before, level);
         Ok(spec)
     }

@@ -16,7 +16,7 @@ use hanse_core::{
     id::{Epoch, Generation, WorkloadKey},
     mutation::{Mutation, is_on},
     slice::AssignedPlacement,
-    workload::{Stop, without_fence},
+    workload::{Stop, unstoppable_container, without_fence},
 };
 use hanse_operator_member::cluster::CallError;
 use parking_lot::Mutex;
@@ -287,10 +287,12 @@ impl Stopper<'_> {
     }
 }
 
-/// Whether each pod has the object's template, and that template has a fence. A pod of an earlier template may have none.
+/// Whether each pod has the object's template, and that template has a fence that stops all its containers. A pod of an earlier
+/// template may have no fence.
 fn has_only_current_pods(live: &Value) -> bool {
     let status = &live["status"];
     status["observedGeneration"] == live["metadata"]["generation"]
         && status["updatedReplicas"] == status["replicas"]
         && without_fence(live).is_some()
+        && unstoppable_container(live).is_none()
 }

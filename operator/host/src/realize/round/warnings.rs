@@ -7,6 +7,7 @@ use crate::realize::build::verify::Verified;
 pub(super) fn of(verified: &Verified<'_>, slice: &Slice, host: &MemberName) -> Vec<String> {
     let mut warnings = Vec::from_iter(stale_addresses(verified));
     warnings.extend(verified.spec().uncounted_devices());
+    warnings.extend(verified.written().unstoppable_warning());
     let own = slice.members.get(host);
     if !verified.placement().prepared && own.is_some_and(|member| member.gateway.is_some()) {
         warnings.extend(verified.spec().forwarding_warnings(slice.federation.level));

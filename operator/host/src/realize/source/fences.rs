@@ -10,6 +10,7 @@ use hanse_core::{
     command::Command,
     id::{Epoch, Generation, WorkloadKey},
     source::Admission,
+    workload::unstoppable_container,
 };
 use hanse_operator_member::cluster::CallError;
 use serde_json::Value;
@@ -303,10 +304,9 @@ impl Sources<'_> {
         let Some(holder) = self.holder(key, observed) else {
             return Ok(false);
         };
-        Ok(
-            holder.requires_fences().await?
-                && holder.pods().await?.iter().all(Admission::has_fence),
-        )
+        let is_fenced =
+            |pod: &Value| Admission::has_fence(pod) && unstoppable_container(pod).is_none();
+        Ok(holder.requires_fences().await? && holder.pods().await?.iter().all(is_fenced))
     }
 }
 
