@@ -17,6 +17,7 @@ mod guard;
 mod images;
 mod in_place;
 mod mover;
+mod mover_node;
 mod plain;
 mod pod_patch;
 mod quorum;
@@ -43,7 +44,8 @@ pub use self::{
     driver::{CustomKind, DATA_LABEL, Driver, Probe, Site},
     guard::{has_other_store, waits_for_a_node, with_running_guard},
     in_place::{CLONED_ANNOTATION, DatabaseSetup, admitted_database},
-    mover::{DATA_NODE_LABEL, SQUEEZED_ANNOTATION, is_mover, squeeze_mover, with_mover_beside},
+    mover::{DATA_NODE_LABEL, is_mover},
+    mover_node::{placing, squeeze_mover, with_mover_beside},
     plain::{is_added_by_driver, plain_patch},
     pod_patch::with_running_database_fence,
     quorum::{LogPosition, Quorum, QuorumOrders},

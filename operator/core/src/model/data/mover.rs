@@ -1,4 +1,4 @@
-//! The mover of one set of volumes: its pod runs like the application's pod, and follows that pod from node to node.
+//! The mover of one set of volumes: its pod runs like the application's pod.
 
 use serde_json::{Value, json};
 
@@ -26,10 +26,6 @@ const SIBLING_PORT: u16 = 7448;
 
 /// The label of the mover and of the pods that mount claims, with the workload's id.
 pub const DATA_NODE_LABEL: &str = "hanse.dev/data-node";
-
-/// The annotation of a mover's pod that has no requests, because its node is full.
-#[doc(hidden)]
-pub const SQUEEZED_ANNOTATION: &str = "hanse.dev/without-requests";
 
 pub(super) const NODE: &str = "kubernetes.io/hostname";
 pub(super) const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
@@ -282,71 +278,6 @@ fn inherit_spread(
             wish,
         );
     }
-}
-
-/// The primary's mover `wanted` on the node of the pods that use its claims, to which a `ReadWriteOnce` volume has to be attached.
-/// `running` is its live Deployment, and `pods` are the application's pods and the movers' pods. A mover beside its pod stays as it is.
-#[must_use]
-pub fn with_mover_beside(wanted: &Value, running: &Value, pods: &[Value]) -> Value {
-    const NODES: &str = "/spec/template/spec/affinity/nodeAffinity";
-    let claims: Vec<_> = claim_names(&wanted["spec"]["template"]).collect();
-    let mut users: Vec<_> = pods
-        .iter()
-        .filter(|pod| {
-            pod["metadata"]["deletionTimestamp"].is_null() && pod["spec"]["nodeName"].is_string()
-        })
-        .filter(|pod| claim_names(pod).any(|claim| claims.contains(&claim)))
-        .collect();
-    users.sort_by_key(|pod| pod["metadata"]["creationTimestamp"].as_str());
-    let (movers, application): (Vec<_>, Vec<_>) = users
-        .into_iter()
-        .partition(|pod| !pod["metadata"]["labels"][DATA_LABEL].is_null());
-    let has_mover = |pod: &&Value| {
-        movers
-            .iter()
-            .any(|mover| mover["spec"]["nodeName"] == pod["spec"]["nodeName"])
-    };
-    let nodes = match application.first() {
-        Some(pod) if !application.iter().any(has_mover) => {
-            let term = json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [pod["spec"]["nodeName"]]}]});
-            Some(json!({REQUIRED: {"nodeSelectorTerms": [term]}}))
-        }
-        Some(_) | None => running.pointer(NODES).cloned(),
-    };
-    let mut placed = wanted.clone();
-    if let Some(nodes) = nodes {
-        object_at(&mut placed, &["spec", "template", "spec", "affinity"])["nodeAffinity"] = nodes;
-    }
-    placed
-}
-
-/// Takes the requests off the mover `wanted` once the node of its application's pod has had no room for it. It may not run on another node,
-/// so no autoscaler helps. The arguments are those of [`with_mover_beside`]. Returns whether the mover is to run without requests.
-#[doc(hidden)]
-pub fn squeeze_mover(wanted: &mut Value, running: &Value, pods: &[Value]) -> bool {
-    let selector = wanted["spec"]["selector"]["matchLabels"].as_object();
-    let lacks_room = |pod: &Value| {
-        let is_own = selector
-            .into_iter()
-            .flatten()
-            .all(|(label, value)| pod["metadata"]["labels"][label] == *value);
-        let mut terms = items(
-            pod,
-            &format!("/spec/affinity/nodeAffinity/{REQUIRED}/nodeSelectorTerms"),
-        );
-        is_own
-            && terms.any(|term| term["matchFields"].is_array())
-            && items(pod, "/status/conditions").any(|it| it["reason"] == "Unschedulable")
-    };
-    let was_squeezed =
-        running["spec"]["template"]["metadata"]["annotations"][SQUEEZED_ANNOTATION] == "true";
-    if !was_squeezed && !pods.iter().any(lacks_room) {
-        return false;
-    }
-    let template = &mut wanted["spec"]["template"];
-    template["metadata"]["annotations"][SQUEEZED_ANNOTATION] = json!("true");
-    template["spec"]["containers"][0]["resources"]["requests"] = json!({"cpu": "0", "memory": "0"});
-    true
 }
 
 /// The claims that a pod, or a template of pods, mounts.

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use hanse_core::{
     data::{
-        DATA_LABEL, DATA_NODE_LABEL, Role, SQUEEZED_ANNOTATION, is_mover, squeeze_mover,
-        waits_for_a_node, with_mover_beside,
+        DATA_LABEL, DATA_NODE_LABEL, Role, is_mover, placing, squeeze_mover, waits_for_a_node,
+        with_mover_beside,
     },
     id::{Digest, WorkloadKey},
 };
@@ -62,15 +62,6 @@ impl Orders {
     }
 }
 
-/// The parts of a mover's template that follow its application's pod.
-fn placing(mover: &Value) -> [&Value; 2] {
-    let template = &mover["spec"]["template"];
-    [
-        &template["spec"]["affinity"]["nodeAffinity"],
-        &template["metadata"]["annotations"][SQUEEZED_ANNOTATION],
-    ]
-}
-
 impl Copies<'_> {
     /// Gives each mover of a primary in `built` the node of its application's pod.
     pub(crate) async fn place_movers(&self, built: &mut Built<'_>) {
@@ -106,19 +97,25 @@ impl Copies<'_> {
         for mover in built.objects.iter_mut().filter(|it| is_mover(&it.object)) {
             if is_away {
                 mover.object["spec"]["replicas"] = json!(0);
-            } else if follows_pods {
-                let running = self.stores.live.get(&mover.id).unwrap_or_default();
+            }
+            if !role.is_some_and(Role::serves) {
+                continue;
+            }
+            let (running, workloads) = (
+                self.stores.live.get(&mover.id).unwrap_or_default(),
+                self.stores.workloads,
+            );
+            if follows_pods {
                 mover.object = with_mover_beside(&mover.object, &running, &pods);
-                let workloads = self.stores.workloads;
-                if squeeze_mover(&mut mover.object, &running, &pods) {
-                    let limits = workloads.with(key, |state| state.limits.clone());
-                    limits.unwrap_or_default().fit_whole(&mut mover.object);
-                }
-                if placing(&mover.object) != placing(&running) {
-                    workloads.with(key, |state| {
-                        state.record.as_mut()?.objects.remove(&mover.id)
-                    });
-                }
+            }
+            if squeeze_mover(&mut mover.object, &running, &pods) {
+                let limits = workloads.with(key, |state| state.limits.clone());
+                limits.unwrap_or_default().fit_whole(&mut mover.object);
+            }
+            if placing(&mover.object) != placing(&running) {
+                workloads.with(key, |state| {
+                    state.record.as_mut()?.objects.remove(&mover.id)
+                });
             }
         }
     }

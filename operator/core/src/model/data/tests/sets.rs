@@ -141,10 +141,12 @@ fn a_mover_follows_a_pod_that_has_got_another_node() {
         &mover,
         &[own, on("south", &user_of("data-files-1"))],
     );
-    let nodes = &moved["spec"]["template"]["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    let annotations = &moved["spec"]["template"]["metadata"]["annotations"];
+    let terms = &moved["spec"]["template"]["spec"]["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    assert_eq!(annotations["hanse.dev/beside-pod-on"], "south");
     assert_eq!(
-        nodes["nodeSelectorTerms"][0]["matchFields"][0]["values"],
-        json!(["south"])
+        terms[0]["labelSelector"]["matchLabels"],
+        user_of("data-files-1")["metadata"]["labels"]
     );
 }
 
@@ -243,27 +245,4 @@ fn the_mover_of_a_pod_with_a_gpu_tolerates_its_nodes_and_prefers_their_zone() {
         json!(["b"])
     );
     assert_eq!(steered(files())["affinity"]["nodeAffinity"], Value::Null);
-}
-
-#[test]
-fn a_mover_that_finds_its_pods_node_full_runs_without_requests_from_then_on() {
-    let labels = json!({"hanse.dev/data": "abc"});
-    let container = json!({"resources": {"requests": {"cpu": "100m"}}});
-    let usual = json!({"spec": {"selector": {"matchLabels": labels}, "template": {"spec": {"containers": [container]}}}});
-    let waiting = |term: Value| {
-        let nodes = json!({"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}});
-        json!({"metadata": {"labels": labels}, "spec": {"affinity": {"nodeAffinity": nodes}}, "status": {"conditions": [{"reason": "Unschedulable"}]}})
-    };
-    let mut squeezed = usual.clone();
-    assert!(!squeeze_mover(&mut squeezed, &usual, &[waiting(json!({}))]));
-    assert!(squeeze_mover(
-        &mut squeezed,
-        &usual,
-        &[waiting(json!({"matchFields": []}))]
-    ));
-    assert_eq!(
-        squeezed["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"]["cpu"],
-        "0"
-    );
-    assert!(squeeze_mover(&mut usual.clone(), &squeezed, &[]));
 }
