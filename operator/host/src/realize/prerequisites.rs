@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use hanse_core::{
-    data::{DeviceZones, is_mover, separates_pods, share_selinux_level},
+    data::{DeviceZones, fit_database_fence, is_mover, separates_pods, share_selinux_level},
     source::{Classes, Prerequisite},
     workload::{GroupKind, WorkloadSpec},
 };
@@ -188,6 +188,7 @@ impl Prerequisites<'_> {
                 limits.fit_whole(&mut wanted.object);
             } else {
                 limits.fit_additions(&mut wanted.object);
+                fit_database_fence(&mut wanted.object, &limits);
             }
         }
         stores.workloads.update(built.verified.key(), |state| {

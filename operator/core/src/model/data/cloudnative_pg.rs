@@ -11,7 +11,6 @@ use super::{
 use crate::{
     id::{PublicKey, WorkloadKey},
     json::Json,
-    limits::NamespaceLimits,
     model::fields::text,
     workload::{FenceImage, Manifest, STOP_ANNOTATION, WorkloadSpec, fence_container},
 };
@@ -358,20 +357,13 @@ fn annotate(cluster: &mut Value, setup: &Setup) {
         image: setup.image.clone(),
         ask: setup.ask.clone(),
     };
-    let mut fence = fence_container(
+    let fence = fence_container(
         &image,
         &setup.member,
         &setup.workload,
         setup.grace,
         user.unwrap_or(POSTGRES_USER),
     );
-    // The webhook of a source renders a `Cluster` without a look at its namespace. A database with limits runs where limits are needed.
-    let resources = &cluster["spec"]["resources"];
-    if !resources["limits"]["cpu"].is_null() {
-        let mut limits = NamespaceLimits::default();
-        limits.add(&json!({"spec": {"hard": {"limits.cpu": resources["limits"]["cpu"]}}}));
-        limits.fit_beside(&mut fence, resources);
-    }
     let has_archive =
         !(cluster["spec"]["backup"].is_null() && cluster["spec"]["plugins"].is_null());
     pod_patch::add_fence(cluster, &fence);

@@ -10,12 +10,14 @@ use super::{
     Orders, Site, assigned_users,
     cloudnative_pg::{self, SKIP_ARCHIVING, Setup},
     driver::object_at,
+    fit_database_fence,
     plain::database_patch,
     routing::{self, CLOSED},
     with_running_database_fence,
 };
 use crate::{
     id::WorkloadKey,
+    limits::NamespaceLimits,
     model::fields::{items, text},
     workload::GroupKind,
 };
@@ -146,6 +148,19 @@ pub fn admitted_database(
     wanted: Option<DatabaseSetup>,
     now: i64,
 ) -> Option<Value> {
+    admitted_database_within(&NamespaceLimits::default(), new, old, wanted, now)
+}
+
+/// The same in a namespace with these `limits`.
+#[doc(hidden)]
+#[must_use]
+pub fn admitted_database_within(
+    limits: &NamespaceLimits,
+    new: &Value,
+    old: &Value,
+    wanted: Option<DatabaseSetup>,
+    now: i64,
+) -> Option<Value> {
     if annotation(new, REQUEST_ANNOTATION) == Some(RELEASE) {
         let mut cluster = new.clone();
         json_patch::merge(
@@ -165,6 +180,7 @@ pub fn admitted_database(
     if let Some(setup) = &setup {
         drop_default_timeout(&mut cluster);
         setup.add_to(&mut cluster);
+        fit_database_fence(&mut cluster, limits);
         cluster = with_running_database_fence(&cluster, old, now).unwrap_or(cluster);
         if let Some(epoch) =
             annotation(new, CLONED_ANNOTATION).or_else(|| annotation(old, CLONED_ANNOTATION))

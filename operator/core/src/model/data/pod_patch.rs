@@ -4,7 +4,10 @@ use cronexpr::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::driver::object_at;
-use crate::workload::{is_fence, stands_in_for};
+use crate::{
+    limits::NamespaceLimits,
+    workload::{is_fence, stands_in_for},
+};
 
 pub(crate) const POD_PATCH: &str = "cnpg.io/podPatch";
 
@@ -27,6 +30,19 @@ pub(super) fn add_fence(cluster: &mut Value, fence: &Value) {
     operations.push(json!({"op": "add", "path": "/spec/initContainers/-", "value": fence}));
     object_at(cluster, &["metadata", "annotations"])[POD_PATCH] =
         json!(json!(operations).to_string());
+}
+
+/// Fits the fence of a `Cluster` to the `limits` of its namespace. Any other object stays as it is.
+#[doc(hidden)]
+pub fn fit_database_fence(cluster: &mut Value, limits: &NamespaceLimits) {
+    let mut operations = operations(cluster);
+    if let Some(last) = operations
+        .last_mut()
+        .filter(|last| is_fence(&last["value"]))
+    {
+        limits.fit_beside(&mut last["value"], &cluster["spec"]["resources"]);
+        cluster["metadata"]["annotations"][POD_PATCH] = json!(json!(operations).to_string());
+    }
 }
 
 /// The author's operations.
@@ -65,4 +81,36 @@ pub fn with_running_database_fence(wanted: &Value, live: &Value, now: i64) -> Op
     let mut kept = wanted.clone();
     kept["metadata"]["annotations"][POD_PATCH] = live["metadata"]["annotations"][POD_PATCH].clone();
     Some(kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fence_of_a_database_satisfies_a_range_and_keeps_the_class() {
+        let mut limits = NamespaceLimits::default();
+        limits
+            .add(&json!({"spec": {"limits": [{"type": "Container", "min": {"memory": "128Mi"}}]}}));
+        let fence_beside = |resources: Value| {
+            let mut cluster = json!({"spec": {"resources": resources}});
+            let usual =
+                json!({"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"memory": "64Mi"}});
+            add_fence(
+                &mut cluster,
+                &json!({"name": "hanse-fence", "resources": usual}),
+            );
+            fit_database_fence(&mut cluster, &limits);
+            split(&cluster).unwrap().1["resources"].take()
+        };
+        assert_eq!(
+            fence_beside(json!({"requests": {"memory": "1Gi"}})),
+            json!({"requests": {"cpu": "5m", "memory": "128Mi"}, "limits": {"memory": "128Mi"}})
+        );
+        let equal = json!({"cpu": "100m", "memory": "128Mi"});
+        assert_eq!(
+            fence_beside(json!({"limits": {"cpu": 1, "memory": "1Gi"}})),
+            json!({"requests": equal, "limits": equal})
+        );
+    }
 }

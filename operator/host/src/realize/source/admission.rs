@@ -1,9 +1,9 @@
 //! The decisions of the admission webhook. It reads only the API server, so a standby operator decides alike.
 
 use hanse_core::{
-    data::admitted_database,
+    data::admitted_database_within,
     id::{OwnerName, WorkloadKey},
-    source::HOLD_LABEL,
+    source::{Admission, HOLD_LABEL},
     workload::GroupKind,
 };
 use hanse_operator_member::cluster::{CallError, bounded};
@@ -14,6 +14,7 @@ use serde_json::Value;
 use crate::realize::objects::{
     hold::FENCED,
     inventory::{Observed, find_in},
+    limits,
 };
 
 /// The object of an `AdmissionRequest` with the additions of the source that it belongs to; `None` for any other object.
@@ -27,14 +28,17 @@ pub async fn with_additions(
 ) -> Result<Option<Value>, CallError> {
     let (new, old) = (&request["object"], &request["oldObject"]);
     let mut sources = Vec::new();
-    if let Some(namespace) = request["namespace"].as_str().filter(|_| old.is_null()) {
+    let namespace = request["namespace"].as_str().unwrap_or_default();
+    if old.is_null() && !namespace.is_empty() {
         sources = sources_in(client, (owner, own_namespace), namespace).await?;
     }
     if GroupKind::of(new).is_database() {
         let fenced = sources.into_iter().filter(|(_, is_fenced)| *is_fenced);
         let mut databases = fenced.filter_map(|(observed, _)| observed.database);
         let wanted = databases.find(|(id, _)| new["metadata"]["name"] == id.name);
-        return Ok(admitted_database(
+        let limits = limits::read(client, namespace).await?;
+        return Ok(admitted_database_within(
+            &limits,
             new,
             old,
             wanted.map(|(_, setup)| setup),
@@ -47,9 +51,7 @@ pub async fn with_additions(
         {
             let mut pod = new.clone();
             admission.add_to(&mut pod);
-            let namespace = request["namespace"].as_str().unwrap_or_default();
-            let limits = crate::realize::objects::limits::read(client, namespace).await?;
-            hanse_core::source::Admission::fit(&mut pod, &limits);
+            Admission::fit(&mut pod, &limits::read(client, namespace).await?);
             return Ok(Some(pod));
         }
     }
