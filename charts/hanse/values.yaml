@@ -35,6 +35,9 @@ capacity: Measured
 # With Elastic: the resources that new nodes can have, such as [cpu, memory] in a cluster without GPUs. A pod that requests an unlisted
 # extended resource is not placed here. An empty list stands for all resources.
 elasticResources: []
+# Give a mover and the pods of its volumes one SELinux level. Set it if the nodes give each pod categories of its own, as RKE2 on RHEL
+# does. Bottlerocket is recognised without it, and OpenShift refuses it.
+shareSelinuxLevel: false
 
 # Set exactly one of the three. The operator ignores them once its volume holds the data of a member.
 federation:

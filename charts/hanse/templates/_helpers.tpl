@@ -130,6 +130,15 @@ runbook: {{ printf "docs/runbooks/%s.md" (index . 1) }}
 {{- toYaml (merge (dict) (.Values.podAnnotations | default dict) (dict "linkerd.io/inject" "disabled")) }}
 {{- end }}
 
+{{/* The settings of the fences, guards and movers in the namespaces of workloads. Empty if all have their defaults. */}}
+{{- define "hanse.addedContainers" -}}
+{{- $settings := dict }}
+{{- if .Values.shareSelinuxLevel }}
+{{- $_ := set $settings "shareSelinuxLevel" "true" }}
+{{- end }}
+{{- with $settings }}{{ toYaml . }}{{ end }}
+{{- end }}
+
 {{/* The MutatingWebhookConfiguration that adds fences to the pods of sources. */}}
 {{- define "hanse.webhookName" -}}
 {{ include "hanse.clusterName" . | replace ":" "-" }}-fence

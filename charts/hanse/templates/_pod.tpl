@@ -13,6 +13,10 @@ metadata:
     {{- include "hanse.podLabels" . | nindent 4 }}
   annotations:
     kubectl.kubernetes.io/default-container: operator
+    {{- /* A restarted operator applies each workload again, with these settings. */}}
+    {{- with include "hanse.addedContainers" . }}
+    checksum/added-containers: {{ sha256sum . | quote }}
+    {{- end }}
     {{- include "hanse.podAnnotations" . | nindent 4 }}
 spec:
   serviceAccountName: {{ include "hanse.serviceAccountName" . }}

@@ -1,13 +1,14 @@
 //! All obstacles to the protection of an application, each with its remedy, and the outage and the loss to expect.
 
 use hanse_core::{
+    data::ChartSettings,
     limits::NamespaceLimits,
     workload::{Consistency, GroupKind, Mode, PodSecurity, SOURCE_LABEL, Source, WorkloadSpec},
 };
 use hanse_crds::{FederationStatus, Lease, Member};
 use k8s_openapi::api::{
     admissionregistration::v1::ValidatingAdmissionPolicy,
-    core::v1::{Namespace, Node},
+    core::v1::{ConfigMap, Namespace, Node},
 };
 use kube::{Api, Client, ResourceExt as _, api::ListParams};
 use serde_json::{Value, json};
@@ -127,7 +128,7 @@ impl Setting {
                 .ok()
                 .map(|_| has_label(SOURCE_LABEL, "allowed")),
             is_restricted: has_label("pod-security.kubernetes.io/enforce", "restricted"),
-            separates_pods: has_bottlerocket(client).await,
+            separates_pods: has_bottlerocket(client).await || shares_selinux_level(client).await,
             has_policy: policies.ok().map(|listed| {
                 listed
                     .iter()
@@ -155,10 +156,19 @@ impl Setting {
             .lacks_selinux_level()
             .filter(|_| self.separates_pods)?;
         Some(clean(&format!(
-            "on Bottlerocket nodes, a mover would relabel the volumes of {object} for itself: give its pods a \
+            "the nodes here separate pods by SELinux, so a mover would relabel the volumes of {object} for itself: give its pods a \
              `securityContext.seLinuxOptions.level`, such as 's0:c100,c200'"
         )))
     }
+}
+
+/// The chart value `shareSelinuxLevel`, in whichever namespace Hanse runs.
+async fn shares_selinux_level(client: &Client) -> bool {
+    let maps = Api::<ConfigMap>::all(client.clone());
+    let named = ListParams::default().fields(&format!("metadata.name={}", ChartSettings::NAME));
+    let listed = federation::answer(Asked::of("list", "configmaps"), maps.list(&named)).await;
+    let mut found = listed.into_iter().flatten().filter_map(|map| map.data);
+    found.any(|data| ChartSettings::parse(&data).shares_selinux_level)
 }
 
 async fn has_bottlerocket(client: &Client) -> bool {

@@ -8,6 +8,7 @@
 //! The ledger keeps the [`Lineage`], followers report a [`CopyReport`], and a [`Driver`] turns a [`Role`] into objects.
 
 mod assigned_users;
+mod chart_settings;
 mod clients;
 mod cloudnative_pg;
 mod decision;
@@ -39,6 +40,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     assigned_users::{ASSIGNED_USER_VARIABLE, leave_users_to_cluster},
+    chart_settings::ChartSettings,
     clients::LocalName,
     decision::{Consents, DataDecision, Orders, Rewind},
     driver::{CustomKind, DATA_LABEL, Driver, Probe, Site},

@@ -5,10 +5,12 @@
 //! - [`live`], [`autoscalers`], [`pod_lists`], [`waits`]: the watches and caches. [`scope`] finds a workload's pods.
 //! - [`stop`] stops an object, [`claims`] protects its volumes, and [`used`] finds the reasons against its deletion.
 //! - [`hold`] stops the pods of a source without a change of its objects.
+//! - [`chart`] and [`limits`] read the settings and the bounds of the containers that Hanse adds.
 //! - [`applier`]: the `ServiceAccount` with whose rights the objects are written.
 
 pub(super) mod applier;
 pub(super) mod autoscalers;
+pub(super) mod chart;
 pub(super) mod claims;
 pub(super) mod hold;
 pub(super) mod id;

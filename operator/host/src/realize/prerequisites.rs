@@ -96,10 +96,11 @@ impl Prerequisites<'_> {
         }
         if built.verified.spec().copies_volumes() {
             let nodes = self.nodes().await?;
-            built.separates_pods = nodes.separates_pods;
+            let chart = self.stores.chart.get(self.stores.cluster).await?;
+            built.separates_pods = nodes.separates_pods || chart.shares_selinux_level;
             for wanted in &mut built.objects {
                 nodes.zones.steer(&mut wanted.object);
-                if nodes.separates_pods {
+                if built.separates_pods {
                     share_selinux_level(&mut wanted.object, built.verified.key());
                 }
             }

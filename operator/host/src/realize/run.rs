@@ -66,6 +66,7 @@ pub fn run<'a>(
         let objects = &Objects::new(cluster.client.clone());
         let stores = Stores {
             limits: super::objects::limits::KnownLimits::default(),
+            chart: super::objects::chart::KnownChart::default(),
             cluster,
             client: &cluster.client,
             uplink,

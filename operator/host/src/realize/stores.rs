@@ -10,8 +10,8 @@ use hanse_operator_member::{
 use super::{
     ledger::Ledger,
     objects::{
-        Objects, autoscalers::Autoscalers, inventories::Inventories, limits::KnownLimits,
-        live::Live, pod_lists::PodLists, waits::Waits,
+        Objects, autoscalers::Autoscalers, chart::KnownChart, inventories::Inventories,
+        limits::KnownLimits, live::Live, pod_lists::PodLists, waits::Waits,
     },
     state::Workloads,
 };
@@ -31,6 +31,7 @@ pub(crate) struct Stores<'a> {
     pub(crate) autoscalers: &'a Autoscalers,
     pub(crate) pods: &'a PodLists,
     pub(crate) limits: KnownLimits,
+    pub(crate) chart: KnownChart,
     pub(crate) inventories: &'a Inventories<'a>,
     pub(crate) workloads: &'a Workloads,
 }
