@@ -11,6 +11,9 @@ image:
   digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
+# Copy the logins of these Secrets into the namespace of each workload with fences or data, so that its fences and movers can pull the
+# image. The users of those namespaces, also guests, can read the logins.
+sharePullSecrets: false
 
 member:
   # Both are required and are DNS labels. The name is unique in the federation: no member may have it or have had it.

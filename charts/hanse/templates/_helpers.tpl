@@ -136,6 +136,12 @@ runbook: {{ printf "docs/runbooks/%s.md" (index . 1) }}
 {{- if .Values.shareSelinuxLevel }}
 {{- $_ := set $settings "shareSelinuxLevel" "true" }}
 {{- end }}
+{{- with .Values.imagePullSecrets }}
+{{- $names := list }}
+{{- range . }}{{ $names = append $names .name }}{{ end }}
+{{- $_ := set $settings "imagePullSecrets" (join " " $names) }}
+{{- $_ := set $settings "sharePullSecrets" (ternary "true" "false" (not (empty $.Values.sharePullSecrets))) }}
+{{- end }}
 {{- with $settings }}{{ toYaml . }}{{ end }}
 {{- end }}
 

@@ -26,6 +26,7 @@ mod cluster;
 pub(crate) mod delegation;
 mod line;
 mod member;
+mod registry;
 mod sources;
 
 pub(crate) use self::cluster::may_create;
@@ -113,6 +114,7 @@ async fn examine(client: &Client, namespace: &str, check: &Check) -> Result<Repo
     if installed {
         checks.extend(cluster::installation(client, namespace).await);
         checks.extend(of_member(client, namespace, check.timeout).await);
+        checks.extend(registry::line(client, namespace).await);
         checks.extend(sources::lines(client, namespace).await);
         checks.extend(delegation::lines(client, namespace, check.resolver).await);
     } else {

@@ -21,6 +21,7 @@ mod mover;
 mod mover_node;
 mod plain;
 mod pod_patch;
+mod pull_secret;
 mod quorum;
 mod routing;
 mod sample;
@@ -50,6 +51,7 @@ pub use self::{
     mover_node::{placing, squeeze_mover, with_mover_beside},
     plain::{is_added_by_driver, plain_patch},
     pod_patch::{fit_database_fence, with_running_database_fence},
+    pull_secret::{RegistryLogins, add_pull_secret, has_same_pull_secrets, pulling_accounts},
     quorum::{LogPosition, Quorum, QuorumOrders},
     sample::{LogSample, Sample},
     saved_database::SavedDatabase,
@@ -68,6 +70,7 @@ pub(crate) use self::{
     mover::claim_names,
     plain::clone_of,
     pod_patch::POD_PATCH,
+    pull_secret::{is_pull_secret, name_pull_secret},
     quorum::Duty,
     selinux::share_level_in,
     sets::{CLAIM_SIZES_ANNOTATION, IDLE_ORDINALS_ANNOTATION, MAX_SETS},

@@ -38,6 +38,19 @@ pub(super) struct Built<'a> {
     pub(super) elsewhere: BTreeMap<Stage, Wait>,
     /// Whether the nodes give each pod `SELinux` categories of its own.
     pub(super) separates_pods: bool,
+    /// Whether the objects include a Secret with which the nodes pull the operator's image.
+    pub(super) has_pull_secret: bool,
+}
+
+impl Built<'_> {
+    /// Adds an object of Hanse's own, before the other objects of its stage.
+    pub(super) fn add(&mut self, manifest: &Manifest) {
+        let added = added_object(&self.verified, manifest);
+        let place = self
+            .objects
+            .partition_point(|other| other.stage < added.stage);
+        self.objects.insert(place, added);
+    }
 }
 
 /// One object as it is to be applied.
@@ -136,6 +149,7 @@ pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
         done,
         elsewhere,
         separates_pods: false,
+        has_pull_secret: false,
     }
 }
 

@@ -1,12 +1,15 @@
-//! Gives a workload's objects this cluster's names for their classes, the `SELinux` level and the zones that its nodes need, and resources that its namespace admits. Looks for
-//! the prerequisites of a source's application before a failover needs them.
+//! Fits a workload's objects to this cluster: the names of its classes, the `SELinux` level and the zones of its nodes, the limits of the
+//! namespace, and the pull Secret of the operator's image. Looks for the prerequisites of a source's application before a failover needs them.
 
 use std::{sync::Arc, time::Duration};
 
 use hanse_core::{
-    data::{DeviceZones, fit_database_fence, is_mover, separates_pods, share_selinux_level},
+    data::{
+        DeviceZones, fit_database_fence, has_same_pull_secrets, is_mover, separates_pods,
+        share_selinux_level,
+    },
     source::{Classes, Prerequisite},
-    workload::{GroupKind, WorkloadSpec},
+    workload::{GroupKind, Manifest, WorkloadSpec},
 };
 use hanse_operator_member::cluster::{CallError, agenda::Next, bounded};
 use k8s_openapi::api::core::v1::Node;
@@ -55,14 +58,15 @@ pub(super) struct Checked {
     pub(super) missing: Option<String>,
     /// Whether the round must create no object: the class of a claim cannot be changed later.
     pub(super) must_wait: bool,
-    is_searched: bool,
+    /// Whether the round depends on an object that no watch shows.
+    is_polled: bool,
 }
 
 impl Checked {
     pub(super) fn next(&self) -> Next {
         match self.missing {
             Some(_) => Next::After(SEARCH_AGAIN),
-            None if self.is_searched => Next::After(SEARCH_EVERY),
+            None if self.is_polled => Next::After(SEARCH_EVERY),
             None => Next::Done,
         }
     }
@@ -93,6 +97,7 @@ impl Prerequisites<'_> {
     pub(super) async fn check(&self, built: &mut Built<'_>) -> Result<Checked, CallError> {
         if built.verified.spec().data.is_some() || built.verified.fence().is_some() {
             self.fit_containers(built).await?;
+            Box::pin(self.share_pull_secret(built)).await?;
         }
         if built.verified.spec().copies_volumes() {
             let nodes = self.nodes().await?;
@@ -105,10 +110,14 @@ impl Prerequisites<'_> {
                 }
             }
         }
+        let nothing_missing = Checked {
+            is_polled: built.has_pull_secret,
+            ..Checked::default()
+        };
         let (verified, key) = (&built.verified, built.verified.key());
         let needed = verified.spec().prerequisites();
         if needed.is_empty() || verified.spec().has_source_in(&self.stores.cluster.member) {
-            return Ok(Checked::default());
+            return Ok(nothing_missing);
         }
         let mut classes = None;
         if needed.iter().any(Prerequisite::may_have_alias) {
@@ -122,7 +131,7 @@ impl Prerequisites<'_> {
             classes.iter().for_each(|classes| classes.rename(spec));
         }
         if verified.spec().source.is_none() {
-            return Ok(Checked::default());
+            return Ok(nothing_missing);
         }
         let (workloads, generation) = (self.stores.workloads, verified.placement().generation);
         let last = workloads.with(key, |state| state.missing.clone());
@@ -156,7 +165,7 @@ impl Prerequisites<'_> {
         Ok(Checked {
             must_wait: found.lacks_storage && is_new && verified.placement().prepared,
             missing: found.words,
-            is_searched: true,
+            is_polled: true,
         })
     }
 
@@ -199,6 +208,42 @@ impl Prerequisites<'_> {
             }
             state.limits = Some(limits.into());
         });
+        Ok(())
+    }
+
+    /// Adds the Secret with which the nodes pull the image of the fences, the guards and the movers.
+    async fn share_pull_secret(&self, built: &mut Built<'_>) -> Result<(), CallError> {
+        let (stores, key) = (self.stores, built.verified.key());
+        let secret = stores.pull_secret(key).await?;
+        let Some(secret) = secret.and_then(|secret| Manifest::try_from(secret).ok()) else {
+            return Ok(());
+        };
+        built.add(&secret);
+        built.has_pull_secret = true;
+        let accounts = built
+            .objects
+            .iter()
+            .filter(|it| it.id.is("", "ServiceAccount"));
+        let accounts: Vec<_> = accounts.map(|it| it.object.clone()).collect();
+        for wanted in &mut built.objects {
+            stores
+                .add_pull_secret(key, &wanted.id.namespace, &accounts, &mut wanted.object)
+                .await?;
+            // A new login and a change of an account come without a new generation of the workload.
+            let is_secret = wanted.id.is("", "Secret") && wanted.id.name == secret.name;
+            let is_outdated = stores.live.get(&wanted.id).is_some_and(|live| {
+                if is_secret {
+                    live["data"] != wanted.object["data"]
+                } else {
+                    !has_same_pull_secrets(&wanted.object, &live)
+                }
+            });
+            if is_outdated {
+                stores.workloads.with(key, |state| {
+                    state.record.as_mut()?.objects.remove(&wanted.id)
+                });
+            }
+        }
         Ok(())
     }
 

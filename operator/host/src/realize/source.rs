@@ -110,6 +110,7 @@ fn observed_of(built: &Built<'_>) -> Observed {
         admission: verified.fence().map(|fence| {
             Admission::new(verified.key(), spec, fence.image, fence.key)
                 .on_nodes(built.separates_pods)
+                .with_pull_secret(built.has_pull_secret)
                 .with_assigned_users(verified.has_assigned_users())
         }),
         database: database::setup(built),

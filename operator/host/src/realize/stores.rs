@@ -1,17 +1,24 @@
 //! The inputs, caches and state that the jobs of a host share.
 
-use hanse_core::{data::leave_users_to_cluster, id::WorkloadKey};
+use std::collections::BTreeMap;
+
+use hanse_core::{
+    data::{add_pull_secret, leave_users_to_cluster, pulling_accounts},
+    id::WorkloadKey,
+};
 use hanse_operator_member::{
     authors::Authors,
-    cluster::{Cluster, agenda::Agenda, terms::Terms},
+    cluster::{CallError, Cluster, agenda::Agenda, terms::Terms},
     uplink::Uplink,
 };
+use serde_json::Value;
 
 use super::{
     ledger::Ledger,
     objects::{
-        Objects, autoscalers::Autoscalers, chart::KnownChart, inventories::Inventories,
-        limits::KnownLimits, live::Live, pod_lists::PodLists, waits::Waits,
+        Objects, autoscalers::Autoscalers, chart::KnownChart, id::ObjectId,
+        inventories::Inventories, limits::KnownLimits, live::Live, pod_lists::PodLists,
+        waits::Waits,
     },
     state::Workloads,
 };
@@ -37,8 +44,44 @@ pub(crate) struct Stores<'a> {
 }
 
 impl Stores<'_> {
+    /// The Secret with which the pods of a workload pull the operator's image; `None` unless the chart shares its pull Secrets.
+    pub(crate) async fn pull_secret(&self, key: &WorkloadKey) -> Result<Option<Value>, CallError> {
+        let chart = self.chart.get(self.cluster).await?;
+        Ok(chart.logins.as_ref().map(|logins| logins.secret(key)))
+    }
+
+    /// Names that Secret in the pods of `object` that need it. `accounts` are the `ServiceAccounts` that may not exist in `namespace` yet.
+    pub(crate) async fn add_pull_secret(
+        &self,
+        key: &WorkloadKey,
+        namespace: &str,
+        accounts: &[Value],
+        object: &mut Value,
+    ) -> Result<(), CallError> {
+        let is_shared = self.chart.get(self.cluster).await?.logins.is_some();
+        let Some(fence) = self.cluster.fence.as_ref().filter(|_| is_shared) else {
+            return Ok(());
+        };
+        let mut of_accounts = BTreeMap::new();
+        for name in pulling_accounts(object, &fence.image) {
+            let id = ObjectId::named(namespace, ("", "ServiceAccount"), &name);
+            let live = match self.objects.get(&id, "v1").await {
+                Err(error) if error.is_transient() => return Err(error),
+                found => found.ok().flatten().map(|account| account.data),
+            };
+            let wanted = accounts.iter().find(|it| it["metadata"]["name"] == name);
+            let lists = wanted
+                .into_iter()
+                .chain(&live)
+                .filter_map(|account| account["imagePullSecrets"].as_array());
+            of_accounts.insert(name, lists.flatten().cloned().collect());
+        }
+        add_pull_secret(object, key, &fence.image, &of_accounts);
+        Ok(())
+    }
+
     /// Takes the default user off Hanse's containers in `object`, if the cluster's admission assigns the users of this workload.
-    pub(crate) fn leave_users(&self, key: &WorkloadKey, object: &mut serde_json::Value) {
+    pub(crate) fn leave_users(&self, key: &WorkloadKey, object: &mut Value) {
         if let Some(fence) = &self.cluster.fence
             && self.inventories.has(key, |known| known.has_assigned_users)
         {

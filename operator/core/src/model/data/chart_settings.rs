@@ -8,6 +8,10 @@ use std::collections::BTreeMap;
 pub struct ChartSettings {
     /// Whether a mover and its pods get one `SELinux` level, whichever operating system the nodes have.
     pub shares_selinux_level: bool,
+    /// The names of the Secrets with which the operator's pods pull their image.
+    pub pull_secrets: Vec<String>,
+    /// Whether the namespaces of workloads may have the credentials in these Secrets.
+    pub shares_pull_secrets: bool,
 }
 
 impl ChartSettings {
@@ -18,8 +22,11 @@ impl ChartSettings {
     #[must_use]
     pub fn parse(data: &BTreeMap<String, String>) -> Self {
         let is_on = |name: &str| data.get(name).is_some_and(|value| value == "true");
+        let names = data.get("imagePullSecrets").map_or("", String::as_str);
         Self {
             shares_selinux_level: is_on("shareSelinuxLevel"),
+            pull_secrets: names.split_whitespace().map(str::to_owned).collect(),
+            shares_pull_secrets: is_on("sharePullSecrets"),
         }
     }
 }

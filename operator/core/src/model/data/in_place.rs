@@ -12,6 +12,7 @@ use super::{
     driver::object_at,
     fit_database_fence,
     plain::database_patch,
+    pull_secret,
     routing::{self, CLOSED},
     with_running_database_fence,
 };
@@ -57,6 +58,9 @@ pub struct DatabaseSetup {
     /// Whether the cluster's admission gives the fence its user.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_assigned_user: bool,
+    /// Whether the fence's image needs the pull Secret of the workload.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_pull_secret: bool,
 }
 
 impl DatabaseSetup {
@@ -73,6 +77,8 @@ impl DatabaseSetup {
             },
             stays_closed: is_closed && !site.role.serves(),
             has_assigned_user: assigned_users::leaves_database_user(rendered),
+            has_pull_secret: items(rendered, "/spec/imagePullSecrets")
+                .any(|item| *item == pull_secret::reference(site.key)),
         }
     }
 
@@ -113,6 +119,9 @@ impl DatabaseSetup {
         cloudnative_pg::obey(cluster, &self.orders);
         if self.has_assigned_user {
             assigned_users::leave_users_to_cluster(cluster, &self.setup.image);
+        }
+        if self.has_pull_secret {
+            pull_secret::name_pull_secret(&mut cluster["spec"], &self.setup.workload);
         }
         if self.stays_closed {
             routing::close(&mut cluster["spec"]);

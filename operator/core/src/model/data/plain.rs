@@ -9,6 +9,7 @@ use super::{
     driver::{DATA_LABEL, object_name},
     mover::{DATA_NODE_LABEL, PREFERRED, REQUIRED, beside},
     pod_patch::{self, POD_PATCH},
+    pull_secret,
     routing::{CLOSED, REJECT},
 };
 use crate::{
@@ -66,10 +67,20 @@ fn plain_template(pod: &Value, workload: &WorkloadKey) -> Option<Value> {
     if containers == pod["initContainers"] && own_terms == *terms {
         return None;
     }
-    Some(json!({
+    let mut patch = json!({
         "metadata": {"labels": {DATA_NODE_LABEL: null}, "annotations": {PAUSED_ANNOTATION: null}},
         "spec": {"initContainers": containers, "volumes": without(&pod["volumes"], is_store), "affinity": {"podAffinity": affinity}},
-    }))
+    });
+    remove_pull_secret(pod, workload, &mut patch);
+    Some(patch)
+}
+
+/// Extends the `patch` of an object with this `spec`, if that lists the pull Secret of the workload.
+fn remove_pull_secret(spec: &Value, workload: &WorkloadKey, patch: &mut Value) {
+    let (list, added) = (&spec[pull_secret::FIELD], pull_secret::reference(workload));
+    if list.as_array().is_some_and(|list| list.contains(&added)) {
+        patch["spec"][pull_secret::FIELD] = without(list, |item| *item == added);
+    }
 }
 
 fn plain_database(cluster: &Value, workload: &WorkloadKey) -> Option<Value> {
@@ -91,6 +102,7 @@ pub(super) fn database_patch(cluster: &Value, workload: &WorkloadKey) -> Value {
             "postgresql": plain_settings(&spec["postgresql"]),
         },
     });
+    remove_pull_secret(spec, workload, &mut patch);
     if spec["backup"].is_null() && spec["plugins"].is_null() {
         patch["metadata"]["annotations"][SKIP_ARCHIVING] = Value::Null;
     }

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{Hold, selection::claims_of_set};
 use crate::{
-    data::{DATA_LABEL, Guard, leave_users_in_pod, share_level_in},
+    data::{DATA_LABEL, Guard, leave_users_in_pod, name_pull_secret, share_level_in},
     id::{PublicKey, WorkloadKey},
     limits::NamespaceLimits,
     model::fields::{items, text},
@@ -58,6 +58,9 @@ pub struct Admission {
     /// Whether the cluster's admission gives each pod its user.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_assigned_users: bool,
+    /// Whether the image needs the pull Secret of the workload.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_pull_secret: bool,
 }
 
 impl Admission {
@@ -78,6 +81,7 @@ impl Admission {
             guards: Guard::all(spec, key, &fence.image),
             shares_level: false,
             has_assigned_users: false,
+            has_pull_secret: false,
         }
     }
 
@@ -92,6 +96,14 @@ impl Admission {
     #[must_use]
     pub fn with_assigned_users(mut self, has_assigned_users: bool) -> Self {
         self.has_assigned_users = has_assigned_users;
+        self
+    }
+
+    /// The same in a cluster whose chart may share its pull Secrets.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_pull_secret(mut self, has_pull_secret: bool) -> Self {
+        self.has_pull_secret = has_pull_secret;
         self
     }
 
@@ -117,6 +129,9 @@ impl Admission {
         // Admission plugins run before webhooks, so the application has its user by now.
         if self.has_assigned_users {
             leave_users_in_pod(&mut pod["spec"], &self.image);
+        }
+        if self.has_pull_secret {
+            name_pull_secret(&mut pod["spec"], &self.workload);
         }
         let own_grace = pod["spec"]["terminationGracePeriodSeconds"].as_u64();
         let grace = own_grace

@@ -359,6 +359,7 @@ impl Selection {
         named.retain(|id| {
             KINDS.iter().any(|(_, _, kind)| id.group_kind.kind == *kind)
                 && !crate::workload::is_in_every_namespace(&id.group_kind.kind, &id.name)
+                && !(id.group_kind.kind == "Secret" && crate::data::is_pull_secret(&id.name))
         });
         let secrets = self.default_pull_secrets.iter();
         named.extend(secrets.map(|it| core_id("Secret", text(it, "/name").to_owned())));

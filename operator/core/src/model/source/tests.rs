@@ -334,6 +334,18 @@ fn an_excluded_object_is_not_selected() {
 }
 
 #[test]
+fn the_logins_that_the_chart_shares_stay_in_their_cluster() {
+    let shared = crate::data::RegistryLogins::default().secret(&"acme/shop/wiki".parse().unwrap());
+    let spec = json!({"imagePullSecrets": [{"name": "registry"}, shared["metadata"]]});
+    let mut selection = Selection::default();
+    selection.add(live("postgresql.cnpg.io/v1", "Cluster", "db", &spec));
+    assert_eq!(
+        Vec::from_iter(selection.missing()),
+        ["Secret/registry".parse().unwrap()]
+    );
+}
+
+#[test]
 fn a_pod_takes_the_pull_secrets_of_the_default_account_along() {
     let mut selection = Selection::default();
     selection.add(deployment(1));

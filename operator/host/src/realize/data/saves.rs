@@ -67,6 +67,9 @@ impl Copies<'_> {
         // The claim of an earlier save may have been enlarged, and the pods of a Job cannot change.
         let (store, mut job) = (database.store(), database.job(save.epoch, &save.image));
         self.stores.leave_users(key, &mut job);
+        self.stores
+            .add_pull_secret(key, namespace, &[], &mut job)
+            .await?;
         if self
             .fetch(&ObjectId::of_object(namespace, &store))
             .await?

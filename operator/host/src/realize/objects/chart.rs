@@ -2,19 +2,22 @@
 
 use std::{sync::Arc, time::Duration};
 
-use hanse_core::data::ChartSettings;
+use hanse_core::data::{ChartSettings, RegistryLogins};
 use hanse_operator_member::cluster::{CallError, Cluster, optional};
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Api;
 use parking_lot::Mutex;
+use serde_json::json;
 use tokio::time::Instant;
 
 /// A change reaches the next round after this time.
-const FRESH: Duration = Duration::from_secs(30);
+const FRESH: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct Chart {
     pub(crate) shares_selinux_level: bool,
+    /// The logins in the chart's pull Secrets; `None` unless the chart shares them.
+    pub(crate) logins: Option<RegistryLogins>,
 }
 
 /// The settings, and when they were read.
@@ -42,7 +45,22 @@ async fn read(cluster: &Cluster) -> Result<Chart, CallError> {
     let maps = Api::<ConfigMap>::namespaced(cluster.client.clone(), &cluster.namespace);
     let found = optional(maps.get(ChartSettings::NAME)).await?;
     let settings = ChartSettings::parse(&found.and_then(|map| map.data).unwrap_or_default());
+    let mut logins = None;
+    if settings.shares_pull_secrets {
+        logins = Some(read_logins(cluster, &settings.pull_secrets).await?);
+    }
     Ok(Chart {
         shares_selinux_level: settings.shares_selinux_level,
+        logins,
     })
+}
+
+/// Like the kubelet, it skips a missing Secret. The pods keep their reference meanwhile, so a rotation restarts none.
+async fn read_logins(cluster: &Cluster, names: &[String]) -> Result<RegistryLogins, CallError> {
+    let secrets = Api::<Secret>::namespaced(cluster.client.clone(), &cluster.namespace);
+    let mut logins = RegistryLogins::default();
+    for name in names {
+        logins.add(&json!(optional(secrets.get(name)).await?));
+    }
+    Ok(logins)
 }

@@ -91,7 +91,7 @@ impl Run<'_> {
             .note(self.key, |progress| progress.step = step);
     }
 
-    /// Makes the namespace, and proves its isolation. No Secret and no data is there before that.
+    /// Makes the namespace, and proves its isolation. No Secret of the application and no data is there before that.
     async fn prepare(&self) -> Result<Resolver, Stop> {
         let production = self
             .read("", ("", "Namespace"), &self.scene.production)
@@ -101,6 +101,10 @@ impl Run<'_> {
             .await?;
         for object in self.cast.limits.iter().chain(&self.scene.policies()) {
             self.apply(object).await?;
+        }
+        let pull_secret = self.rehearsals.stores.pull_secret(self.key).await;
+        if let Some(secret) = pull_secret.map_err(refused)? {
+            self.apply(&secret).await?;
         }
         let [service, deployment] = self.scene.resolver();
         for object in [&self.scene.probe_job(), &service, &deployment] {
@@ -389,7 +393,10 @@ impl Run<'_> {
         };
         let (id, how) = (ObjectId::of_object(namespace, object), applying());
         let mut object = object.clone();
-        self.rehearsals.stores.leave_users(self.key, &mut object);
+        let stores = self.rehearsals.stores;
+        stores.leave_users(self.key, &mut object);
+        let adding = stores.add_pull_secret(self.key, namespace, &[], &mut object);
+        Box::pin(adding).await.map_err(refused)?;
         let mut limits = NamespaceLimits::default();
         self.cast.limits.iter().for_each(|it| limits.add(it));
         if id.name == RESOLVER || id.kind == "Job" && id.name != CHECK_JOB {
@@ -397,9 +404,7 @@ impl Run<'_> {
         } else {
             limits.fit_additions(&mut object);
         }
-        let written = self
-            .rehearsals
-            .stores
+        let written = stores
             .objects
             .write(&id, "v1", &object, Write::Apply(&how), Actor::Operator)
             .await;
