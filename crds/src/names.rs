@@ -47,6 +47,9 @@ pub const STAND_IN_LABEL: &str = "hanse.dev/stand-in";
 pub const MIRRORED_LABEL: &str = "hanse.dev/mirrored";
 /// Label on the `ConfigMap` that lists what a placement applied in this host; its value is [`TRUE`].
 pub const INVENTORY_LABEL: &str = "hanse.dev/inventory";
+/// Label on a guest's `Namespace` while the guest uses it under its own name; its value is [`TRUE`].
+#[doc(hidden)]
+pub const KEPT_NAME_LABEL: &str = "hanse.dev/kept-name";
 /// Annotation on a `Namespace` that was made for a guest: something in it stays, and so does it; its value is [`TRUE`].
 pub const KEEPS_ANNOTATION: &str = "hanse.dev/keeps";
 /// `status.gateway` of a `Member` whose gateway has no address.

@@ -19,6 +19,7 @@ async fn a_guest_keeps_its_name_and_each_obstacle_has_a_way_out() -> Result<()> 
     let mut fleet = Fleet::federated("guests", plans).await?;
     a_name_has_one_user(&fleet).await?;
     a_running_guest_stays_under_its_old_name(&fleet).await?;
+    a_running_guest_keeps_a_withdrawn_name(&fleet).await?;
     federate_the_watcher(&mut fleet).await?;
     the_advice_of_protected_makes_it_true(&fleet).await?;
     fleet.end().await
@@ -145,6 +146,27 @@ async fn a_running_guest_stays_under_its_old_name(fleet: &Fleet) -> Result<()> {
     .await?;
     place(fleet, HOME, "new", "bank").await?;
     await_settings(fleet, "new", "bank").await
+}
+
+async fn a_running_guest_keeps_a_withdrawn_name(fleet: &Fleet) -> Result<()> {
+    grant(
+        fleet,
+        "bank",
+        json!({"owner": "amber", "namespaces": ["bank"]}),
+    )
+    .await?;
+    let observed =
+        "{.status.observedGeneration} {.status.conditions[?(@.type=='Published')].status}";
+    fleet
+        .await_value(HOST, "hostingpolicy/bank", "bank", observed, "3 True")
+        .await?;
+    place(fleet, HOME, "later", "bank").await?;
+    await_settings(fleet, "later", "bank").await?;
+
+    kubectl(fleet, HOME, "-n bank delete fwl new later").await?;
+    kubectl(fleet, HOST, "wait namespace bank --for=delete --timeout=1m").await?;
+    place(fleet, HOME, "last", "bank").await?;
+    await_settings(fleet, "last", "amber--bank").await
 }
 
 async fn federate_the_watcher(fleet: &mut Fleet) -> Result<()> {

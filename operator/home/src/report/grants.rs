@@ -108,13 +108,16 @@ pub(super) fn published(
     }
 }
 
-/// Whether `told` is the `written` grant. It lacks the kept name of a guest that still runs under its old name.
+/// Whether `told` is the `written` grant. Their kept names differ while a guest still runs under its former name.
 fn is_told(written: &Grant, told: &Grant) -> bool {
-    let mut whole = told.clone();
-    for (_, namespace) in written.kept_names() {
-        whole.keep_name(&namespace);
-    }
-    whole == *written
+    let with_names_of = |grant: &Grant, other: &Grant| {
+        let mut whole = grant.clone();
+        for (_, namespace) in other.kept_names() {
+            whole.keep_name(&namespace);
+        }
+        whole
+    };
+    with_names_of(told, written) == with_names_of(written, told)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Members of every release read a [`Grant`], and a new field would break the code that builds one. So each kept name is an entry of
 //! `kinds`, in a group that no API can have. An older member ignores that entry.
 
-use super::{Grant, Grantee};
+use super::{Grant, GrantedNamespaces, Grantee};
 use crate::{
     id::{Namespace, OwnerName},
     workload::GroupKind,
@@ -25,11 +25,21 @@ impl Grant {
         self.kinds.insert(entry(namespace));
     }
 
-    /// Undoes [`Self::keep_name`] if the grant is for `owner`.
+    /// Leaves a running guest of `owner` the name that its `namespace` has now, if the grant is for that guest. `is_kept` says whether that
+    /// name is the guest's own.
     #[doc(hidden)]
-    pub fn rename(&mut self, owner: &OwnerName, namespace: &Namespace) {
-        if self.grantee == Grantee::Owner(owner.clone()) {
+    pub fn hold_name(&mut self, owner: &OwnerName, namespace: &Namespace, is_kept: bool) {
+        let covers = match &self.namespaces {
+            GrantedNamespaces::Any => true,
+            GrantedNamespaces::Named(names) => names.contains(namespace),
+        };
+        if self.grantee != Grantee::Owner(owner.clone()) {
+            return;
+        }
+        if !is_kept {
             self.kinds.remove(&entry(namespace));
+        } else if covers && self.host_namespace.is_none() {
+            self.keep_name(namespace);
         }
     }
 

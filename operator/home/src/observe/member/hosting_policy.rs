@@ -67,24 +67,23 @@ async fn collect(
         namespaces.borrow_and_update();
         let mut hosting = hosting(policies);
         let kept = kept_names(&hosting);
-        if !kept.is_empty() {
+        let has_grants = !hosting.grants.is_empty();
+        if has_grants {
             guests.completed().await;
         }
+        let named = guests.under_own_names();
         // A guest whose new namespace is deleted must not return to the outdated claims in its old namespace.
         moved.retain(|it| kept.contains(it));
-        moved.extend(
-            kept.iter()
-                .filter(|it| guests.is_of(it.namespace.as_str(), &it.owner))
-                .cloned(),
-        );
-        let unmoved = kept.difference(&moved);
-        let renamed: Vec<_> = unmoved
+        moved.extend(kept.intersection(&named).cloned());
+        let mut changing: Vec<_> = kept
+            .difference(&moved)
             .filter(|it| guests.is_of(&it.renamed(), &it.owner))
             .collect();
+        changing.extend(named.difference(&kept));
         let slice = slices.borrow_and_update().clone();
-        for tenant in renamed.iter().filter(|it| may_run(it, slice.as_deref())) {
+        for tenant in changing.iter().filter(|it| may_run(it, slice.as_deref())) {
             for (grant, _) in &mut hosting.grants {
-                grant.rename(&tenant.owner, &tenant.namespace);
+                grant.hold_name(&tenant.owner, &tenant.namespace, named.contains(*tenant));
             }
         }
         let all: Vec<_> = hosting
@@ -106,8 +105,8 @@ async fn collect(
         let changed = tokio::select! {
             biased;
             changed = version.changed() => changed,
-            changed = namespaces.changed(), if !kept.is_empty() => changed,
-            changed = slices.changed(), if !renamed.is_empty() => changed,
+            changed = namespaces.changed(), if has_grants => changed,
+            changed = slices.changed(), if !changing.is_empty() => changed,
         };
         if changed.is_err() {
             return;

@@ -1,6 +1,8 @@
 //! The namespaces of guests. A `FederatedWorkload` in such a namespace does not speak for this cluster's owner.
 
-use hanse_core::id::OwnerName;
+use std::collections::BTreeSet;
+
+use hanse_core::{gateway::Tenant, id::OwnerName};
 use hanse_crds::names;
 use hanse_operator_member::cluster::{
     agenda::Agenda,
@@ -63,6 +65,20 @@ impl GuestNamespaces {
             let label = found.labels().get(names::GUEST_LABEL);
             label.is_some_and(|guest| guest == owner.as_str())
         })
+    }
+
+    /// The guests that use a namespace with their own name.
+    pub(in crate::observe) fn under_own_names(&self) -> BTreeSet<Tenant> {
+        let tenant = |key: ObjectKey| {
+            let found = self.0.get(&key)?.ok()?;
+            let labels = found.labels();
+            labels.get(names::KEPT_NAME_LABEL)?;
+            Some(Tenant {
+                owner: labels.get(names::GUEST_LABEL)?.parse().ok()?,
+                namespace: key.1.parse().ok()?,
+            })
+        };
+        self.0.keys().into_iter().filter_map(tenant).collect()
     }
 
     /// Whether this namespace belongs to a guest.

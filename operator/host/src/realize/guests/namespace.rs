@@ -146,6 +146,9 @@ impl Namespaces {
                 names::MANAGED_BY_LABEL: names::FIELD_MANAGER,
                 "pod-security.kubernetes.io/enforce": level.label(),
             });
+            if name == verified.key().namespace.as_str() {
+                namespace["metadata"]["labels"][names::KEPT_NAME_LABEL] = json!(names::TRUE);
+            }
         }
         let applied = (namespace, limits);
         if self.fresh(name, |fresh| fresh.applied == applied) == Some(true) {
@@ -154,6 +157,9 @@ impl Namespaces {
         let (namespace, limits) = &applied;
         let user = create_or_find(client, namespace).await?;
         user.admit(verified.key(), consent)?;
+        if verified.is_guest() && name != verified.key().namespace.as_str() {
+            leave_kept_name(client, verified.key()).await?;
+        }
         // To apply another namespace would take away the labels that a workload has given it.
         if let Some(limits) = limits {
             bounded(api(client).patch(name, &applying(), &Patch::Apply(namespace))).await?;
@@ -197,6 +203,21 @@ async fn create_or_find(client: &Client, namespace: &Value) -> Result<User, Call
         Ok(_) | Err(CallError::Conflict) => User::of(client, &name).await,
         Err(error) => Err(error),
     }
+}
+
+/// Notes that a guest no longer uses the namespace with its own name, whose claims are outdated from now on.
+async fn leave_kept_name(client: &Client, key: &WorkloadKey) -> Result<(), CallError> {
+    let (api, name) = (api(client), key.namespace.as_str());
+    let is_kept = |found: Namespace| {
+        let guest = found.labels().get(names::GUEST_LABEL);
+        guest.is_some_and(|guest| guest == key.owner.as_str())
+            && found.labels().contains_key(names::KEPT_NAME_LABEL)
+    };
+    if optional(api.get(name)).await?.is_some_and(is_kept) {
+        let patch = json!({"metadata": {"labels": {names::KEPT_NAME_LABEL: null}}});
+        optional(api.patch_metadata(name, &merging(), &Patch::Merge(&patch))).await?;
+    }
+    Ok(())
 }
 
 /// Notes that something in a namespace made for a guest stays without its workload.
