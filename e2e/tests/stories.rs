@@ -4,6 +4,7 @@
 //! `cargo test` runs the main stories. Each other story is ignored, with the stage of `.ci/run` that runs it. The stage
 //! selects its stories by these words.
 
+mod added_containers;
 mod applications;
 mod argocd;
 mod as_kubectl;

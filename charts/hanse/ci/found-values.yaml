@@ -13,6 +13,9 @@ peer:
   service: {type: LoadBalancer, annotations: {example.com/scheme: internal}}
 notify: {urlSecret: {name: hanse-notify}}
 image: {digest: "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"}
+imagePullSecrets: [{name: registry}, {name: mirror}]
+sharePullSecrets: true
+shareSelinuxLevel: true
 networkPolicy: {enabled: true, adminFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]}
 metrics: {serviceMonitor: {enabled: true}, prometheusRule: {enabled: true, runbookUrl: "https://example.com/runbooks"}}
 podAnnotations: {example.com/team: platform}
