@@ -36,6 +36,9 @@ const NAMED_PRIMARIES: usize = 10;
 /// The longest wait for the copy that allows a handover.
 const HANDOVER_WITHIN: Duration = Duration::from_mins(1);
 
+/// The longest wait for a primary that is starting, before its volumes are accepted as they are.
+const STARTS_WITHIN: Duration = Duration::from_mins(1);
+
 /// The arguments of each decision.
 #[derive(Debug, Args)]
 struct Common {
@@ -135,6 +138,20 @@ pub(crate) async fn promote(
         )
         .await;
     };
+    // A failback, a deletion or an earlier call may just have moved the primary there.
+    if plan::is_starting(&workload.status, member) {
+        let within = STARTS_WITHIN.min(promote.common.timeout);
+        streams.explain(&format!(
+            "{member} is the primary already: waiting up to {} s for its start\n",
+            within.as_secs()
+        ))?;
+        workload
+            .follow_while(within, |status| plan::is_starting(status, member))
+            .await?;
+        if plan::has_started(&workload.status, member) {
+            return streams.answer_line(&format!("{workload} has started in {member}."));
+        }
+    }
     if plan::may_soon_hand_over(&workload.status, member) {
         let within = HANDOVER_WITHIN.min(promote.common.timeout);
         streams.explain(&format!(

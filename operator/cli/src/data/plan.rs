@@ -178,6 +178,28 @@ pub(super) fn may_soon_hand_over(status: &FederatedWorkloadStatus, member: &str)
     is_current && is_ready && loses_writes
 }
 
+/// Whether `member` is the primary, and may only need time to start. `promote` would accept its volumes before they are restored.
+pub(super) fn is_starting(status: &FederatedWorkloadStatus, member: &str) -> bool {
+    let starting = [PlacementState::Pending, PlacementState::Applied];
+    data(status).is_ok_and(|data| data.primary == member)
+        && status
+            .placements
+            .iter()
+            .any(|row| row.member == member && starting.contains(&row.state))
+        && status.conditions.iter().all(|row| row.reason != DATA_LOST)
+}
+
+/// Whether a primary that was starting needs no promotion any more: it is ready, or the deletion that waited for it has gone on.
+pub(super) fn has_started(status: &FederatedWorkloadStatus, member: &str) -> bool {
+    let is_ready =
+        data(status).is_ok_and(|data| data.primary == member && is_primary_ready(status, data));
+    let has_left = status
+        .placements
+        .iter()
+        .all(|row| row.state == PlacementState::Removing);
+    is_ready || has_left && (status.data.is_none() || is_being_deleted(status))
+}
+
 /// Chooses the newest copy that can take over.
 pub(super) fn accept_loss(status: &FederatedWorkloadStatus) -> Result<Plan, String> {
     let data = data(status)?;

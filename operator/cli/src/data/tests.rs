@@ -84,6 +84,32 @@ fn promote_waits_for_a_handover_only_from_a_ready_primary_to_a_current_copy() {
 }
 
 #[test]
+fn promote_accepts_no_volumes_of_a_primary_that_is_still_starting() {
+    for (primary, reason, is_starting, has_started) in [
+        (PlacementState::Pending, "Deleting", true, false),
+        (PlacementState::Applied, "CopyBehind", true, false),
+        (PlacementState::Applied, "DataLost", false, false),
+        (PlacementState::Failed, "CopyBehind", false, false),
+        (PlacementState::Ready, "CopyBehind", false, true),
+        (PlacementState::Removing, "Deleting", false, true),
+    ] {
+        let mut workload = workload(primary, "Current");
+        testing::condition(&mut workload, "Protected", False, reason, "");
+        let status = status(workload);
+        assert_eq!(
+            (
+                plan::is_starting(&status, "a"),
+                plan::has_started(&status, "a")
+            ),
+            (is_starting, has_started),
+            "{primary:?} {reason}"
+        );
+        assert!(!plan::is_starting(&status, "b"));
+    }
+    assert!(plan::has_started(&FederatedWorkloadStatus::default(), "a"));
+}
+
+#[test]
 fn a_handover_has_failed_once_the_old_primary_has_a_new_epoch() {
     let mut workload = workload(PlacementState::Ready, "Current");
     testing::condition(&mut workload, "Protected", True, "Any", "");
