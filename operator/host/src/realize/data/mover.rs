@@ -27,11 +27,15 @@ use crate::realize::{
     state::{Told, Unschedulable},
 };
 
-/// The mover leaves for this long in each period. Its pod ends within 2 s, and the scheduler retries a pod within 10 s.
+/// The mover leaves for this long in each period. Its pod ends within 2 s, and the scheduler's backoff is at most 10 s.
 const AWAY: Duration = Duration::from_secs(20);
 
 /// In the rest of the period the mover serves its followers, so that a workload that fits on no node can still be drained.
 const PERIOD: Duration = Duration::from_mins(1);
+
+/// A change of this label has the scheduler try a pod again. The end of the pod that it requires does not, for five minutes.
+const RETRY_LABEL: &str = "hanse.dev/schedule-again";
+const RETRY_EVERY_SECONDS: i64 = 5;
 
 /// A kubelet that works has removed a pod this long after the end of the pod's grace period.
 const REMOVED_WITHIN: SignedDuration = SignedDuration::from_secs(15);
@@ -94,6 +98,9 @@ impl Copies<'_> {
             self.free_from_dead_nodes(key, &pods).await;
         }
         let is_away = self.note_wait(key, !follows_pods && waits_for_a_node(&pods));
+        if is_away {
+            self.schedule_again(key, &pods).await;
+        }
         for mover in built.objects.iter_mut().filter(|it| is_mover(&it.object)) {
             if is_away {
                 mover.object["spec"]["replicas"] = json!(0);
@@ -116,6 +123,30 @@ impl Copies<'_> {
                 workloads.with(key, |state| {
                     state.record.as_mut()?.objects.remove(&mover.id)
                 });
+            }
+        }
+    }
+
+    /// Has the scheduler try the application's `pods` again, once the mover has left its node.
+    async fn schedule_again(&self, key: &WorkloadKey, pods: &[Value]) {
+        if pods.iter().any(|pod| pod["spec"]["nodeName"].is_string()) {
+            return;
+        }
+        let attempt =
+            (self.stores.cluster.clock.now().0.as_second() / RETRY_EVERY_SECONDS).to_string();
+        let change = json!({"metadata": {"labels": {RETRY_LABEL: attempt}}});
+        for pod in pods {
+            let labels = &pod["metadata"]["labels"];
+            if !labels[DATA_LABEL].is_null() || labels[RETRY_LABEL] == attempt {
+                continue;
+            }
+            let changing = self.stores.objects.change_pod(
+                pod,
+                PodAction::Merge(&change),
+                Actor::of(self.stores.cluster),
+            );
+            if let Err(error) = changing.await {
+                warn!(workload = %key, %error, "cannot label a pod, so it may wait five minutes for a node");
             }
         }
     }
