@@ -174,6 +174,7 @@ impl Rounds<'_> {
             Ok(verified) => verified,
             Err(next) => return next,
         };
+        self.stores.workloads.learn_namespace(&verified);
         if self.remover.resume_copy(key).await.is_err() {
             return Next::Retry;
         }
@@ -193,7 +194,6 @@ impl Rounds<'_> {
             return next;
         }
 
-        let is_renamed = verified.is_harmfully_renamed();
         let mut built = build(verified);
         let Ok(checked) = Box::pin(self.prerequisites.check(&mut built)).await else {
             return Next::Retry;
@@ -220,7 +220,6 @@ impl Rounds<'_> {
         let mut findings = Box::pin(self.host.apply(built)).await;
         let movers_due = Box::pin(self.copies.tell_movers(key, orders)).await;
         findings.unprepared.clone_from(&checked.missing);
-        findings.is_renamed = is_renamed;
         let is_source = matches!(source, Part::Source(_));
         let source_due = Box::pin(self.sources.finish(key, source, &mut findings)).await;
 

@@ -37,6 +37,8 @@ pub(super) struct WorkloadState {
     exposure: Option<Box<Exposure>>,
     /// The part of its copy for each data driver, in the order of the drivers.
     pub(super) copies: Vec<Watched>,
+    /// Whether the workload has another namespace here, and the name reaches its pods.
+    is_renamed: bool,
     chore: Option<Box<Progress>>,
     pub(super) unschedulable: Option<Unschedulable>,
     pub(super) told: Option<Told>,
@@ -120,6 +122,17 @@ impl Workloads {
 
     pub(super) fn record(&self, key: &WorkloadKey) -> Option<Record> {
         self.with(key, |state| state.record.clone())
+    }
+
+    /// Notes the namespace that the workload has in this host.
+    pub(super) fn learn_namespace(&self, verified: &Verified<'_>) {
+        let is_renamed = verified.is_harmfully_renamed();
+        self.update(verified.key(), |state| state.is_renamed = is_renamed);
+        self.forget_copy_outside(verified.key(), &verified.consent().namespace);
+    }
+
+    pub(super) fn is_renamed(&self, key: &WorkloadKey) -> bool {
+        self.with(key, |state| Some(state.is_renamed)) == Some(true)
     }
 
     /// Compiles the health rules of a verified placement, unless the rules of its generation and revision are compiled.

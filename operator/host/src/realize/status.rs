@@ -110,6 +110,7 @@ impl Reporter<'_> {
         let surroundings = Surroundings {
             rollout,
             is_withdrawn,
+            is_renamed: self.stores.workloads.is_renamed(key),
             unreachable: cluster.unreachable.borrow().get(key).cloned(),
             unwritable: self.stores.workloads.why_unwritable(key, health.epoch),
             copy: self.stores.workloads.copy_report(key, health.epoch),

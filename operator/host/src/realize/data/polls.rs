@@ -129,13 +129,7 @@ impl Copies<'_> {
             began_ms: self.stores.cluster.clock.now_ms(),
             answer: self.ask_pods(http, &poll).await,
         };
-        let needs_round = workloads.with_part(
-            &poll.key,
-            poll.target.epoch,
-            poll.target.driver,
-            |watched| watched.note(polled),
-        );
-        if needs_round == Some(true) {
+        if workloads.note_poll(&poll.key, &poll.target, polled) {
             self.stores.agenda.mark(poll.key);
         }
     }

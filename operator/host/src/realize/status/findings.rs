@@ -47,8 +47,6 @@ pub(crate) struct Findings {
     pub(crate) waiting: Option<Wait>,
     /// Why a failover from or to this member would not work as specified. It does not keep the placement from being ready.
     pub(crate) unprepared: Option<String>,
-    /// Whether the workload has another namespace here, and the name reaches its pods.
-    pub(crate) is_renamed: bool,
     /// The kinds of which an object has to change before a refused call can succeed.
     pub(crate) waits_for: BTreeSet<Watch>,
 }

@@ -48,6 +48,8 @@ pub(super) struct Surroundings {
     pub(super) rollout: Option<Box<RevisionReport>>,
     /// Whether the pods here failed a gate, so that name servers should prefer other hosts.
     pub(super) is_withdrawn: bool,
+    /// Whether the workload has another namespace here, and the name reaches its pods.
+    pub(super) is_renamed: bool,
 }
 
 /// The targets of a workload by host name, and the key that signs their addresses.
@@ -97,6 +99,9 @@ pub(super) fn build(
         // The leader would search the message of a report without causes.
         report.causes.insert(Cause::Other);
     }
+    if surroundings.is_renamed && report.phase != PlacementPhase::Removing {
+        report.causes.insert(Cause::RenamedNamespace);
+    }
     report.copy = surroundings.copy;
     report.rollout = surroundings.rollout;
     report
@@ -129,9 +134,6 @@ fn add_outcome(report: &mut PlacementReport, outcome: Outcome<'_>) {
             warnings,
         } => {
             findings.explain(report);
-            if findings.is_renamed {
-                report.causes.insert(Cause::RenamedNamespace);
-            }
             if let Some(trouble) = pod_trouble {
                 report.message = bounded(&format!("{}; {}", report.message, trouble.message));
                 report.causes.insert(trouble.cause);

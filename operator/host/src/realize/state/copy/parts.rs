@@ -8,7 +8,7 @@ use hanse_core::{
 };
 use tokio::time::Instant;
 
-use super::{Target, Watched, start::Pods};
+use super::{Polled, Target, Watched, start::Pods};
 use crate::realize::state::Workloads;
 
 impl Watched {
@@ -37,6 +37,8 @@ impl Watched {
         // The copy lacks a new set of volumes.
         if watched.target.selectors != target.selectors {
             (watched.addresses, watched.age) = (Vec::new(), None);
+            watched.copy.as_of_ms = None;
+            watched.report(Instant::now());
         }
         if watched.target.quorum != target.quorum {
             (watched.attestation, watched.due) = (None, Instant::now());
@@ -76,6 +78,28 @@ impl Workloads {
         self.copy_added.notify_one();
     }
 
+    /// Forgets a copy in another namespace than `namespace`. Claims cannot move, so a failover would not use that copy.
+    pub(crate) fn forget_copy_outside(&self, key: &WorkloadKey, namespace: &str) {
+        self.with(key, |state| {
+            let is_inside = |part: &Watched| part.target.namespace == namespace;
+            state.copies.retain(is_inside);
+            Some(())
+        });
+    }
+
+    /// Notes the answer to a poll of `asked`, unless the copy has other pods by now. Returns whether the workload needs a round.
+    pub(crate) fn note_poll(&self, key: &WorkloadKey, asked: &Target, polled: Polled) -> bool {
+        let note = |part: &mut Watched| {
+            if part.target.namespace == asked.namespace && part.target.selectors == asked.selectors
+            {
+                return part.note(polled);
+            }
+            part.is_asked = false;
+            false
+        };
+        self.with_part(key, asked.epoch, asked.driver, note) == Some(true)
+    }
+
     /// Passes the first part of the workload's copy to `visit`. Returns `None` if no copy is polled at this epoch.
     pub(crate) fn with_copy<T>(
         &self,
@@ -87,7 +111,7 @@ impl Workloads {
     }
 
     /// The same for the part of `driver`.
-    pub(crate) fn with_part<T>(
+    pub(super) fn with_part<T>(
         &self,
         key: &WorkloadKey,
         epoch: Epoch,

@@ -1,3 +1,5 @@
+use hanse_core::id::WorkloadKey;
+
 use super::*;
 use crate::realize::state::Workloads;
 
@@ -208,4 +210,54 @@ async fn a_database_with_volumes_is_as_old_as_its_older_part_and_needs_their_las
         note(drivers[1], 21, last),
         (Some(120_000), true, 70, Some(Epoch(9)))
     );
+}
+
+fn follower_in(namespace: &str, selectors: &[&str]) -> Target {
+    Target {
+        namespace: namespace.to_owned(),
+        selectors: selectors.iter().map(|it| (*it).to_owned()).collect(),
+        ..target(DataDriver::Volumes, Role::Follower { handover: None })
+    }
+}
+
+/// Notes that the pods of `asked` have a new copy, and returns whether the report calls the workload's copy current.
+fn is_current_after_answer(workloads: &Workloads, key: &WorkloadKey, asked: &Target) -> bool {
+    let polled = Polled {
+        began: Instant::now(),
+        began_ms: 100_000,
+        answer: Ok((vec![[10, 0, 0, 1].into()], aged(0))),
+    };
+    workloads.note_poll(key, asked, polled);
+    workloads.copy_report(key, Epoch(1)).unwrap().is_current
+}
+
+#[tokio::test]
+async fn a_follower_that_changes_its_namespace_has_no_copy_until_its_new_mover_says_so() {
+    let (workloads, key) = (Workloads::default(), "acme/shop/web".parse().unwrap());
+    let (old, new) = (
+        follower_in("acme--shop", &["a"]),
+        follower_in("shop", &["a"]),
+    );
+    workloads.learn_copy(&key, vec![old.clone()]);
+    workloads.forget_copy_outside(&key, "acme--shop");
+    assert!(is_current_after_answer(&workloads, &key, &old));
+    workloads.forget_copy_outside(&key, "shop");
+    assert_eq!(workloads.copy_report(&key, Epoch(1)), None);
+    workloads.learn_copy(&key, vec![new.clone()]);
+    assert!(!is_current_after_answer(&workloads, &key, &old));
+    assert!(is_current_after_answer(&workloads, &key, &new));
+}
+
+#[tokio::test]
+async fn a_late_answer_of_the_former_movers_says_nothing_about_a_new_set_of_volumes() {
+    let (workloads, key) = (Workloads::default(), "acme/shop/web".parse().unwrap());
+    let (old, new) = (
+        follower_in("shop", &["a"]),
+        follower_in("shop", &["a", "b"]),
+    );
+    workloads.learn_copy(&key, vec![old.clone()]);
+    assert!(is_current_after_answer(&workloads, &key, &old));
+    workloads.learn_copy(&key, vec![new.clone()]);
+    assert!(!is_current_after_answer(&workloads, &key, &old));
+    assert!(is_current_after_answer(&workloads, &key, &new));
 }
