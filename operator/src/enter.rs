@@ -1,4 +1,4 @@
-//! How a cluster becomes a member: it founds a federation, joins one with an invitation, or is one already.
+//! How a cluster becomes a member: it founds a federation, joins a federation with an invitation, or is a member already.
 //!
 //! The result is stored in the data directory ([`Membership`]). From then on the flags for founding and joining are
 //! ignored.

@@ -1,7 +1,6 @@
 //! The fence of a pod: `hanse-operator fence`, a container beside the application's ([`hanse_core::fence`]).
 //!
-//! It asks the operators of its member whether the pod may run, and freezes the other processes of the pod when none of them has said
-//! so for as long as the last one granted. The operator's own pods answer on `/fence` of their admin endpoint.
+//! The fence asks the operators of its member for a pass, which lets the pod run for a stated time. When the last pass has expired, the fence freezes the other processes of the pod. The operator's own pods answer on `/fence` of their admin endpoint.
 
 mod pause;
 

@@ -1,8 +1,8 @@
-//! Operations: what the people and systems that run an operator use.
+//! Operations: the interfaces for the people and systems that run an operator.
 //!
-//! - [`admin`]: probes and metrics over HTTP. [`readiness`]: whether the operator is ready, and what it waits for.
+//! - [`admin`]: probes and metrics over HTTP. [`readiness`]: whether the operator is ready, and the cause if it is not.
 //! - [`metrics`]: the metrics of the whole operator.
-//! - [`passes`]: what the fences of pods are told. [`admission`]: the webhook that adds fences to the pods of a source.
+//! - [`passes`]: the passes for the fences of pods. [`admission`]: the webhook that adds fences to the pods of a source.
 //! - [`telemetry`]: the log.
 //! - [`notify`]: Events about workloads; failovers and halted rollouts also go to a [`webhook`].
 

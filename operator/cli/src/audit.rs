@@ -1,4 +1,4 @@
-//! `kubectl hanse audit verify`: whether most voters signed the ledger, by their signatures and not by anybody's word.
+//! `kubectl hanse audit verify`: checks by their signatures that most voters have signed the ledger.
 
 mod report;
 

@@ -1,4 +1,4 @@
-//! Asking before what cannot be taken back.
+//! Asks for confirmation before an action that cannot be undone.
 
 use std::io::{self, BufRead, IsTerminal};
 

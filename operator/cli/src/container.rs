@@ -1,4 +1,4 @@
-//! `hanse-operator` in the container of the operator that has the ledger's volume, run as `kubectl exec` does.
+//! Runs `hanse-operator` in the container of the operator that has the ledger's volume, as `kubectl exec` does.
 
 use std::{convert::Infallible, future::pending, time::Duration};
 

@@ -1,5 +1,4 @@
-//! `kubectl hanse cordon` and `uncordon`: whether this cluster's member takes placements. The object says so; the operator tells
-//! the federation.
+//! `kubectl hanse cordon` and `uncordon`: set whether this cluster's member takes new placements. The plugin edits the `Member`, and the operator tells the federation.
 
 use std::time::Duration;
 

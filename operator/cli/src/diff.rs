@@ -1,4 +1,4 @@
-//! `kubectl hanse diff`: what would change in each member if a workload were applied, as its hosts find out.
+//! `kubectl hanse diff`: shows the changes that applying a workload would make in each member, from dry runs in its hosts.
 
 use std::{collections::BTreeMap, path::PathBuf};
 

@@ -1,4 +1,4 @@
-//! `kubectl hanse drain`: what runs in this cluster goes to other members. The leader does it; this asks for it and follows it.
+//! `kubectl hanse drain`: moves the workloads of this cluster to other members. The plugin requests the drain and shows its progress, and the leader carries it out.
 
 use std::{pin::pin, time::Duration};
 

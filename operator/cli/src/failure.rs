@@ -1,4 +1,4 @@
-//! Everything that can go wrong, each with what to do about it.
+//! The errors of the plugin, each with its remedy.
 
 use std::{error::Error, io, path::PathBuf, time::Duration};
 

@@ -1,4 +1,4 @@
-//! `kubectl hanse history`: what was decided about a workload, when, by whom and why.
+//! `kubectl hanse history`: lists the decisions about a workload, each with its time, its leader and its reason.
 
 use clap::Args;
 use hanse_core::{inquiry::Answer, state::Decision, workload::Share};

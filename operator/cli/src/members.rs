@@ -1,4 +1,4 @@
-//! `kubectl hanse members`: who is in the federation.
+//! `kubectl hanse members`: lists the members of the federation.
 
 use clap::Args;
 use hanse_crds::{Federation, Lease, Member, MemberRole, MemberStatus, Scheduling};

@@ -1,4 +1,4 @@
-//! `kubectl hanse outages`: which members were lost, when, and what that cost.
+//! `kubectl hanse outages`: lists the losses of members, each with its time and its cost.
 
 use std::time::Duration;
 

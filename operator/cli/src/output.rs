@@ -1,4 +1,4 @@
-//! Where answers, explanations and errors go.
+//! Writes answers to standard output, and explanations and errors to standard error.
 
 use std::{
     env,

@@ -1,4 +1,4 @@
-//! Text for the terminal: made harmless, and broken into lines.
+//! Prepares text for the terminal: neutralises control characters, and wraps lines.
 
 use k8s_openapi::jiff::Timestamp;
 use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};

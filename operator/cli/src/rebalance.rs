@@ -1,4 +1,4 @@
-//! `kubectl hanse rebalance`: a workload is divided anew, once. Its object says until when; the leader does it.
+//! `kubectl hanse rebalance`: divides a workload among its hosts again, once. The workload's object gets a deadline for the request, and the leader moves the replicas.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `kubectl hanse restore`: a backup of the ledger, back onto the volume of an operator.
+//! `kubectl hanse restore`: writes a backup of the ledger onto the volume of an operator.
 
 use std::path::PathBuf;
 

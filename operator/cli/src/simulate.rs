@@ -1,4 +1,4 @@
-//! `kubectl hanse simulate`: what would happen if members were lost or added, or workloads changed.
+//! `kubectl hanse simulate`: shows the placements that would follow if members were lost or added, or if workloads changed.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Columns as `kubectl` prints them: capitals on top, three spaces between, nothing at the end of a line.
+//! Columns as `kubectl` prints them: headers in capitals, three spaces between columns, and no trailing spaces.
 //!
 //! Written by hand and not with a crate such as `comfy-table`: between its rows a table may have whole lines of
 //! explanation, which such crates would fit into a column, and they fill lines up with spaces to the last column.

@@ -1,4 +1,4 @@
-//! For tests: objects, minimal and different from one another where it matters, and an API server that answers by script.
+//! Helpers for tests: minimal objects, and an API server that answers by script.
 
 use std::{
     convert::Infallible,

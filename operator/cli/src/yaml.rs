@@ -1,7 +1,7 @@
-//! YAML as kubectl reads it, which is YAML 1.1 in what a plain word means: `0644` is a number and `yes` is true.
+//! Reads and writes YAML as kubectl does. Unquoted scalars follow YAML 1.1: `0644` is a number and `yes` is true.
 //!
 //! A reader of YAML 1.2 would make other objects of the same file. So files are read by the rules of the library that kubectl uses
-//! (<https://github.com/kubernetes-sigs/yaml>), and what is written means the same to both.
+//! (<https://github.com/kubernetes-sigs/yaml>), and the written YAML means the same in both versions.
 
 use serde_json::Value;
 

@@ -1,19 +1,19 @@
-//! Step 1 of the flow: what owners write into the local API server becomes commands.
+//! Step 1 of the flow: the objects that owners write into the local API server become commands.
 //!
 //! | module | job |
 //! |---|---|
 //! | [`workloads`] | keeps this owner's `FederatedWorkload`s and the ledger equal: `PutWorkload`, `RemoveWorkload`, `ShareKey` |
 //! | [`member`] | publishes this member's description, grants, kinds and capacity |
 //! | [`rights`] | publishes the kinds that RBAC forbids this operator: `PublishForbiddenKinds` |
-//! | [`rejoins`] | has diverged copies of data follow again: `DecideData` |
+//! | [`rejoins`] | proposes the resync of diverged copies of data: `DecideData` |
 //! | [`standards`] | publishes this cluster's vote for the federation's rules and its quotas, and writes their status |
 //! | [`usage`] | meters the guests: `ReportUsage` |
 //! | [`requests`] | carries out votes, revocations, invitations and other requests, and answers the CLI's questions |
 //!
-//! Each module compares the API server's objects with the ledger and proposes the difference; none keeps events.
+//! Each module compares the API server's objects with the ledger and proposes the difference; no module queues events.
 //! They share [`convert`] for the types of the CRDs and [`level`] for the federation's level.
 //!
-//! Not here: status, except that of rules and quotas. `report` writes the status of a workload; it receives the problems of objects through
+//! These modules write no status, except the status of rules and quotas. `report` writes the status of a workload; it receives the problems of objects through
 //! [`problems`].
 
 use std::{collections::BTreeSet, time::Duration};

@@ -12,13 +12,12 @@
 //! written is removed. While no leader with a quorum answers, the last known rows stay and the conditions report the
 //! lost quorum.
 //!
-//! - [`reporter`]: the loop. [`workloads`]: another one for the workloads, which are many. [`write`]: a write. [`changes`]: what the loop
-//!   waits for. [`standing`]: whether this member is attached and the quorum answers.
+//! - [`reporter`]: the loop. [`workloads`]: a second loop for the workloads, which are many. [`write`]: the write of one status. [`changes`]: the changes that wake the loop. [`standing`]: whether this member is attached and the quorum answers.
 //! - [`federation`], [`member`], [`policy`], [`workload`], [`conditions`]: the status of each object, as pure
-//!   functions. [`grants`]: how the grants that the policies' status lists stand.
-//!   [`checkpoint`]: what most voters signed.
+//!   functions. [`grants`]: the state of each grant in the status of a policy.
+//!   [`checkpoint`]: the last checkpoint that most voters have signed.
 //! - [`profiles`]: a `ClusterProfile` for each member, where that CRD is installed.
-//! - [`refused`]: objects that the API server refuses to hold. [`number`]: numbers of the ledger in the API's types.
+//! - [`refused`]: objects that the API server refuses to store. [`number`]: numbers of the ledger in the API's types.
 
 mod changes;
 mod checkpoint;

@@ -1,4 +1,4 @@
-//! Who may speak for an owner. The leader says who the author of a workload is; this member asks for proof.
+//! The keys that may sign for an owner. The leader names the author of a workload, and this member asks for proof.
 
 use std::{collections::BTreeMap, time::Duration};
 

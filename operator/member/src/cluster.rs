@@ -1,14 +1,14 @@
-//! The cluster this operator runs in, as every module that talks to its API server sees it.
+//! The cluster in which this operator runs: the parts that all users of its API server share.
 //!
 //! - [`access`]: the client, this member's name and owner, the clock and the source of randomness ([`Cluster`]).
-//! - [`call`]: how the API server is called: every call ends within [`CALL_TIMEOUT`].
-//! - [`error`], [`status`]: what its answer means: whether a retry can succeed, and the reason in one line ([`CallError`]).
+//! - [`call`]: one call to the API server, which ends within [`CALL_TIMEOUT`].
+//! - [`error`], [`status`]: the meaning of a response: whether a retry can succeed, and the reason in one line ([`CallError`]).
 //! - [`client`]: timeouts, and the pause after a 429. [`events`]: Events within the limits of Kubernetes. [`restart`]: watches that panic.
-//! - [`failures`]: that something fails, said once.
-//! - [`answers`]: when the API server last answered.
-//! - [`active`]: whether this operator acts, or another of the same member.
-//! - [`changes`]: that objects of a kind changed.
-//! - [`agenda`]: work to be done per key. [`backlog`]: how much of it waits, so that statuses do not delay it.
+//! - [`failures`]: logs a repeated failure only once.
+//! - [`answers`]: the time of the API server's last response.
+//! - [`active`]: whether this operator acts, or another operator of the same member.
+//! - [`changes`]: signals that objects of a kind have changed.
+//! - [`agenda`]: a work queue by key. [`backlog`]: the length of that queue, so that writes of statuses do not delay its work.
 //! - [`terms`]: the grants and attributes by which this cluster hosts.
 //! - [`watched`], [`local`]: the objects of one kind, and Hanse's own kinds, each kept up to date by one watch.
 

@@ -1,12 +1,12 @@
 //! The identity of this member: its private key, and the stored facts about its federation and its lease.
 //!
-//! All are stored in the data directory. Where a member has several operators, they share the first two ([`IdentityCopy`]):
+//! These files are stored in the data directory. The operators of one member share the first two files ([`IdentityCopy`]):
 //!
 //! * `member.key` holds the Ed25519 key. It is generated once, when the directory is empty, and never leaves it. The
-//!   key identifies the member, so a key that cannot be read is an error; no other one is generated.
+//!   key identifies the member, so a key that cannot be read is an error; no other key is generated.
 //! * `membership.json` ([`Membership`], [`KeptMembership`]) holds the federation the member belongs to and the voters it may
 //!   dial.
-//! * `lease.json` ([`KeptLease`]) holds the end of this member's lease, for a process that is started before it.
+//! * `lease.json` ([`KeptLease`]) holds the end of this member's lease, for a process that starts before that time.
 //!
 //! The calls here block: they read or write a few hundred bytes, at start and when the voters change.
 

@@ -15,12 +15,12 @@
 //! * [`tls`]: which certificates are accepted.
 //! * [`server`] and [`connections`]: accepting connections, and limiting their number.
 //! * [`client`]: dialling, and detecting that a peer is gone.
-//! * [`redirect`]: a refusal that names the voters to ask instead. [`succession`]: one that offers another ledger to follow.
-//!   [`revocation`]: that of a member that was revoked.
+//! * [`redirect`]: a refusal that names the voters to ask instead. [`succession`]: a refusal that offers another ledger to follow.
+//!   [`revocation`]: the refusal of a member that was revoked.
 //! * `meeting`: the streams of shells and tunnels into pods.
 //! * `tunnel`: the connections between gateways, and `read_ahead`: their buffers.
 //! * [`reachability`]: which voters reach one another. `mailbox`: the letters of members without a leader.
-//! * [`proto`]: the messages, and [`codec`]: how those between members and voters are encoded.
+//! * [`proto`]: the messages, and [`codec`]: the encoding of the messages between members and voters.
 
 pub mod address;
 pub mod client;

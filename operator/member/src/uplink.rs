@@ -1,4 +1,4 @@
-//! What every member runs: one stream to a voter, over which it receives its slice and sends its commands.
+//! Each member keeps one stream to a voter, over which the member receives its slice and sends its commands.
 //!
 //! ```text
 //!  propose() ──queue──┐                                   ┌──► slice()     watch of the newest slice
@@ -8,17 +8,17 @@
 //!
 //! - [`handle`]: the handle that the rest of the operator uses ([`Uplink`]).
 //! - [`task`]: the one task that keeps a stream open.
-//! - [`route`]: which voter is asked next.
-//! - [`attach`]: how a stream is opened, and why one ends. [`refusals`]: why none could be opened for a while.
+//! - [`route`]: chooses the next voter to ask.
+//! - [`attach`]: opens a stream, and names the cause of its end. [`refusals`]: the reasons for which no stream could be opened for a while.
 //! - [`commands`]: the member's commands: numbered, signed, one in flight.
-//! - [`requests`]: the member's requests to the leader. [`calls`]: the leader's calls to the member. Neither changes anything.
+//! - [`requests`]: the member's requests to the leader. [`calls`]: the leader's calls to the member. Neither changes the ledger.
 //! - [`feed`]: the newest slice, assembled from the updates that streams send.
-//! - [`proofs`]: what most voters signed, and whether this member is told the same.
+//! - [`proofs`]: the checkpoints that most voters have signed, and whether this member's slice matches them.
 //! - [`certify`]: facts that most voters confirm. [`leader`]: whether a lease comes from the elected leader. [`seats`]: the voters'
 //!   addresses, whatever the leader says. [`certificates`]: the open requests about many rows.
-//! - [`standing`]: publishes whether it is attached, and when its lease ends.
-//! - [`failsafe`]: exchanges promises while no leader answers. [`permits`]: how long workloads may run on them.
-//! - [`remember`]: stores that and the end of the lease for the next process.
+//! - [`standing`]: publishes whether the member is attached, and when its lease ends.
+//! - [`failsafe`]: exchanges promises while no leader answers. [`permits`]: the time for which workloads may run on these promises.
+//! - [`remember`]: stores the last checkpoint and the end of the lease for the next process.
 //! - [`meetings`]: the streams of shells and tunnels.
 //! - [`metrics`]: the metrics of this module.
 //!

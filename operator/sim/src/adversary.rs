@@ -1,4 +1,4 @@
-//! A voter that is not honest: it proposes again what others have signed, as if they had just asked for it.
+//! A dishonest voter, which replays commands that other members have signed.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A small API server for one simulated cluster: what the operator's Kubernetes client talks to.
+//! A small API server for one simulated cluster, which the operator's Kubernetes client calls.
 //!
 //! ```text
 //!  kube::Client ─► answer: latency, faults ─► request ─► store ─► changes ─► watches
@@ -7,12 +7,12 @@
 //! ```
 //!
 //! It gets, lists, watches, creates, replaces, patches (merge and server-side apply) and deletes, as Kubernetes does, with
-//! resource versions, generations, finalizers, managed fields and preconditions. What it stores is stored: its etcd is not
+//! resource versions, generations, finalizers, managed fields and preconditions. It never loses a stored object: its etcd is not
 //! part of the simulation. It validates nothing.
 //!
-//! - [`request`]: what a request of HTTP asks for.
-//! - [`kinds`]: which kinds there are, and the discovery documents.
-//! - [`store`], [`selector`], [`fields`]: the objects, who is told of their changes, and who owns their fields.
+//! - [`request`]: parses an HTTP request.
+//! - [`kinds`]: the served kinds, and the discovery documents.
+//! - [`store`], [`selector`], [`fields`]: the objects, the label selectors of lists and watches, and the managers of fields.
 //! - [`watching`]: the stream of a watch. [`turns`]: whether two operators act on one cluster at once.
 
 use std::sync::Arc;

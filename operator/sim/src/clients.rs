@@ -1,6 +1,5 @@
-//! What the owner of a simulated member asks for: to put, change and remove workloads, to let others run theirs here, and to
-//! cordon and drain the member. Some workloads are put into the ledger, where every command and its answer is known; the others,
-//! and all the rest, are written into the API server, as with kubectl.
+//! The requests of a simulated member's owner: to put, change and remove workloads, to grant hosting to other owners, and to
+//! cordon and drain the member. Some workloads are put into the ledger, where every command and its answer is known; the other workloads and all other requests are written into the API server, as with kubectl.
 
 use std::{collections::BTreeMap, time::Duration};
 

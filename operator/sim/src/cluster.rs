@@ -1,4 +1,4 @@
-//! The rest of a simulated cluster: the controllers and kubelets that act on what its API server stores, whether or not an
+//! The rest of a simulated cluster: the controllers and kubelets that act on the objects in its API server, whether or not an
 //! operator runs.
 //!
 //! A Deployment's pods start some time after it asks for them, and end within their grace period after it does not any more. One

@@ -1,7 +1,6 @@
-//! A simulated disk that loses what was not synced when its machine loses power.
+//! A simulated disk that loses unsynced writes when its machine loses power.
 //!
-//! What a write changed is on the disk once the file is synced. Of what was written since, a power cut keeps some writes
-//! and loses others, and may keep only the first sectors of one, as a disk with a cache of its own does.
+//! A write is durable once its file is synced. A power cut keeps some of the later writes and loses the others, and may keep only the first sectors of a write, as a disk with a write cache does.
 
 use std::{
     collections::BTreeMap,

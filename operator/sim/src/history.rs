@@ -1,8 +1,7 @@
-//! What clients asked of the ledger and were answered, and whether that holds.
+//! The history of the clients' commands and the ledger's answers, and the check that this history is linearizable.
 //!
 //! An accepted command has the index of its entry, which orders all of them: the history is linearizable if that order
-//! does not contradict the times at which they were asked and answered, if no entry is two answers, and if what was
-//! accepted is found in the state that follows.
+//! does not contradict the times at which they were asked and answered, if no two answers have the same entry, and if each accepted command shows in the state that follows.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 

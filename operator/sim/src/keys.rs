@@ -1,4 +1,4 @@
-//! Whether a private key is anywhere but in the cluster of its member.
+//! Checks that no private key leaves the cluster of its member.
 
 use std::collections::BTreeMap;
 

@@ -9,13 +9,13 @@
 //! ```
 //!
 //! - [`simulation`]: one run, from the founding to the rest after the last fault.
-//! - [`seeded`], [`faults`]: what the seed decides.
-//! - [`process`]: an operator's runtime and clock. [`network`], [`disk`], [`api`]: what it is given in place of a machine and a cluster.
-//! - [`member`], [`clients`], [`adversary`]: what runs on it. [`cluster`]: what acts on an API server beside an operator.
+//! - [`seeded`], [`faults`]: the random choices and the faults that the seed decides.
+//! - [`process`]: an operator's runtime and clock. [`network`], [`disk`], [`api`]: the simulated machine and cluster of an operator.
+//! - [`member`], [`clients`], [`adversary`]: the programs on a machine. [`cluster`]: the controllers and kubelets of a cluster.
 //! - [`hostile`]: an owner that lies as a member, as a voter and as the leader.
 //! - [`rollout`]: a staged rollout, a leader's lies about it, and the check of each host's revision.
 //! - [`data`]: workloads with volumes, and the checks of their writes. [`databases`]: the same for synchronous databases.
-//! - [`scene`], [`history`], [`oracle`], [`rest`], [`keys`]: what is seen from outside, and whether it may be.
+//! - [`scene`], [`history`], [`oracle`], [`rest`], [`keys`]: the observations from outside the operators, and their checks.
 
 pub mod adversary;
 pub mod api;

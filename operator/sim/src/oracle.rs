@@ -1,4 +1,4 @@
-//! What must never be seen, looked for after every step.
+//! The invariants that the simulator checks after every step.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

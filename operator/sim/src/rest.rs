@@ -1,4 +1,4 @@
-//! When a federation has grown, when it is at rest, and whether what it answered holds. Each says what is missing.
+//! Checks whether a federation has all its members, whether it is at rest, and whether its answers hold. Each check names the missing fact.
 
 use std::collections::{BTreeMap, BTreeSet};
 

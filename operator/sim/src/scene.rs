@@ -1,4 +1,4 @@
-//! What the simulation itself sees: the running operators from outside, what clients asked, and what runs in the clusters.
+//! The simulation's own observations: the running operators, the clients' requests, and the pods in the clusters.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

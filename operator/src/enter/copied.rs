@@ -1,7 +1,6 @@
-//! Whether this member's identity was copied from another cluster.
+//! Detects that this member's identity was copied from another cluster.
 //!
-//! A backup of the operator's namespace that is restored elsewhere, or a copied volume, makes a second cluster that is the same member. The
-//! federation would hear either, and both would run what the member is assigned. So a membership names its cluster: by the uid of the
+//! A backup of the operator's namespace that is restored elsewhere, or a copied volume, makes a second cluster that is the same member. The federation would accept both clusters, and both would run the member's workloads. So a membership names its cluster: by the uid of the
 //! namespace `kube-system`, which a restored backup does not bring along. A cluster whose own database was restored is the same cluster.
 
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What the owner of this cluster decides when the voters that are missing will not return (docs/adr/0026).
+//! Carries out the owner's decision to recover the ledger when the missing voters will not return (docs/adr/0026).
 //!
 //! `kubectl hanse recover MEMBER` writes the annotation `hanse.dev/recover` on this cluster's `Federation`: the key of that member,
 //! and the ledger that is left. So every operator of this member carries the request out once, and it means nothing afterwards. If

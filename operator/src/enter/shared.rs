@@ -1,7 +1,7 @@
 //! The identity that the operators of one member share, in a Secret of their own cluster.
 //!
-//! The operator that enters a federation writes it; the others wait for it. An operator whose volume is new finds its member
-//! here, and founds or joins nothing a second time.
+//! The operator that enters a federation writes the Secret; the other operators wait for it. An operator whose volume is new finds its member
+//! here, and does not found or join a second time.
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The plugin's way to a shell or a tunnel: through the API server's proxy to the admin port, and from there to the voter of the meeting.
+//! Proxies the plugin's stream of a shell or a tunnel. The stream arrives at the admin port through the API server's proxy, and goes on to the voter that joins it with the host's stream.
 
 use std::sync::{
     Arc,

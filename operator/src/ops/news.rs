@@ -1,4 +1,4 @@
-//! What a change of the slice means for the people who own a workload: the Events on its object. Pure.
+//! Derives the Events on a workload's object from a change of the slice. Pure.
 //!
 //! | reason | when |
 //! |---|---|
@@ -11,8 +11,7 @@
 //! | `Failed` | one of its objects cannot become healthy |
 //! | `HeldUp` | not all of it has a place, or an object cannot be removed |
 //!
-//! [`rollout`] has the Events of a rollout. A failover is [`notify`](super::notify)'s. An Event says that something changed; how it stands
-//! now is in the status.
+//! [`rollout`] has the Events of a rollout. [`notify`](super::notify) reports failovers. An Event reports a change, and the status has the present state.
 
 pub(super) mod rollout;
 

@@ -1,14 +1,12 @@
-//! Notifies this owner of what happens to its workloads: Kubernetes Events, and of failovers and halted rollouts also a JSON
-//! event to `--notify-url`.
+//! Notifies this owner of changes to its workloads. It publishes Kubernetes Events, and for failovers and halted rollouts it also sends a JSON event to `--notify-url`.
 //!
 //! The input is the slice. A workload has failed over if a new row of it has the reason that another member was lost.
 //! One member of the owner notifies: the home, or, while the home's lease is not held, the member with the lowest name
-//! among those of the owner that hold their leases. So an owner of many clusters is notified once.
+//! among the owner's members that hold their leases. So an owner of many clusters is notified once.
 //!
-//! What else is worth an Event is decided by [`news`]. Of one change of the slice at most [`MOST`] Events are published; of the
-//! rest the log has the number.
+//! [`news`] decides the other Events. At most [`MOST`] Events are published for one change of the slice; the log has the number of the remaining Events.
 //!
-//! At most 256 wait for the [`webhook`](super::webhook), and as many for the API server; beyond that the oldest is dropped with a line in the
+//! At most 256 events wait for the [`webhook`](super::webhook), and as many for the API server; beyond that the oldest is dropped with a line in the
 //! log.
 
 use std::{collections::VecDeque, sync::Arc};

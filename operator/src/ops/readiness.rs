@@ -1,6 +1,6 @@
-//! Whether the operator is ready, and what it waits for otherwise.
+//! The operator's readiness, with the cause if the operator is not ready.
 //!
-//! It is ready while all of this holds: it is a member, it has received a slice, and a leader with a quorum and its own
+//! The operator is ready while all of these conditions hold: it is a member, it has received a slice, and a leader with a quorum and its own
 //! API server have answered it within a lease. An operator that is not ready is not restarted, and no workload is moved
 //! because of it. Readiness is for rolling upgrades and for people who inspect the pod.
 

@@ -1,7 +1,7 @@
 //! The receiver of events outside of the cluster, at `--notify-url`.
 //!
 //! Each event is signed with this member's key as Standard Webhooks describe it (<https://www.standardwebhooks.com>, the asymmetric
-//! signature `v1a`), and its id is the same in every try: a receiver can tell who sent it, and that it has it already. Everything else that
+//! signature `v1a`), and its id is the same in every try: a receiver can identify the sender, and can recognise a duplicate. Everything else that
 //! the key signs begins with `hanse/`, so no event passes for a command.
 
 use std::{sync::Arc, time::Duration};

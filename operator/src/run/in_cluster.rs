@@ -1,4 +1,4 @@
-//! The tasks for the cluster that this operator runs in, while it is the one of its member that acts there.
+//! The tasks that act on this operator's cluster. They run only while this operator is the active operator of its member.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What the overrides of a workload make of its objects in each member. No cluster is asked beyond the members that it knows.
+//! Shows the effect of a workload's overrides on its objects in each member. It needs only the `Member` objects of the local cluster.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The federation in the answer of `status`, and what is wrong with it.
+//! The federation in the answer of `status`, and the findings about the federation.
 
 use std::collections::{BTreeMap, BTreeSet};
 

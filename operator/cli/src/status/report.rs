@@ -1,4 +1,4 @@
-//! What `-o json` prints and what the screen shows: the objects and the findings about them.
+//! The report behind both `-o json` and the screen: the objects, and the findings about them.
 
 use hanse_crds::{
     Condition, ConditionStatus, CopyState, DrillStatus, Exclusion, FailoverStatus,

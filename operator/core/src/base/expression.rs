@@ -3,10 +3,10 @@
 //! An expression is checked at compile time, so that its evaluation costs at most its length times the size of its subject, whoever wrote
 //! it:
 //!
-//! - it has at most [`MAX_EXPRESSION`] characters, [`MAX_NESTING`] brackets in one another and [`MAX_OPERATORS`] operators, because it is
+//! - it has at most [`MAX_EXPRESSION`] characters, [`MAX_NESTING`] nested brackets and [`MAX_OPERATORS`] operators, because it is
 //!   compiled and evaluated recursively: this fits half a mebibyte of a thread's stack;
-//! - it makes texts, lists and maps of at most [`MAX_COPIES`] parts of the value, each of which may be as large as the value;
-//! - it uses only the variable that it is about, and the functions in [`FUNCTIONS`];
+//! - it builds strings, lists and maps from at most [`MAX_COPIES`] parts of the value, each of which may be as large as the value;
+//! - it uses only the variable of its subject, and the functions in [`FUNCTIONS`];
 //! - in a loop (`all`, `exists`, `exists_one`, `filter`, `map`) only the loop's own variable may be used;
 //! - a loop runs over a part of the subject, or over some of its items: the result of `map` may be larger, and a `map` of that larger
 //!   still.

@@ -1,7 +1,6 @@
 //! Names, keys and numbers: the types that make an ill-formed identifier unrepresentable.
 //!
-//! Everything here is checked once, in `FromStr` (or on deserialisation, which calls it), so that no later code
-//! has to ask again. All of it serialises to JSON as a plain string or number and can be a JSON object's key.
+//! Each value is validated once, in `FromStr` or on deserialisation, so later code need not validate it again. Each type serialises to JSON as a plain string or number, and can be the key of a JSON object.
 
 use std::{fmt, str::FromStr, sync::Arc};
 

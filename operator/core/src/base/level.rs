@@ -1,19 +1,18 @@
-//! The language that the voters of a federation have in common, so that builds of different age apply every entry alike.
+//! The version of the ledger's rules that all voters know, so that older and newer builds apply every entry alike.
 //!
-//! Owners upgrade when they like, and a ledger is one state only if each of its replicas gives every command the same answer.
+//! Owners upgrade when they like, and the replicas of a ledger stay equal only if they all give every command the same result.
 //! So a command that older builds cannot read, and a rule that they do not have, belong to a [`Level`], and are refused until
 //! the federation has it. Rules:
 //!
 //! - Every operator reports the newest level it knows, with `Describe` and with `Volunteer`.
-//! - The leader proposes `RaiseLevel` some time after all voters know a newer level ([`next_level`](crate::quorum::next_level)): until then an upgrade can be
-//!   taken back. A level never goes down.
+//! - The leader proposes `RaiseLevel` some time after all voters know a newer level ([`next_level`](crate::quorum::next_level)): until then an upgrade can be rolled back. A level never goes down.
 //! - A command of a higher level than the federation's is refused as unreadable: it changes nothing, not even its issuer's sequence number
 //!   ([`Command::level`](crate::command::Command::level)).
 //! - A replica that meets a higher level than its build knows stops before it applies another entry, and a member that knows
 //!   less than the federation's level gets no vote.
 //!
 //! A field added to a row of the state is left out of its encoding while it has its default value, so that a newer build
-//! writes the same bytes until something of the newer level is used.
+//! writes the same bytes until a feature of the newer level is used.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Reading a value of which nothing may be skipped.
+//! Strict deserialization, which refuses a value with unknown fields.
 
 use serde::{Deserialize, Deserializer, de::Error as _};
 

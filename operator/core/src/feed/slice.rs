@@ -4,7 +4,7 @@
 //! It sees nothing of other owners' workloads elsewhere. The leader keeps the slices of all members ([`Slices`]), and sends each member its
 //! slice, whole on attach and then as differences ([`Difference`], [`Slice::update`]).
 //!
-//! A slice is a view, not an order: that a placement is no longer in it deletes nothing. Only a row of `removals` does.
+//! A slice is a view, not an order: a host deletes no object because a placement is missing from its slice. Only a row of `removals` makes it delete objects.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,6 +1,6 @@
-//! Signatures of most voters, checked against voters that the verifier already believes.
+//! Certificates: the signatures of a majority of the voters, checked against the voters that the verifier already trusts.
 //!
-//! Voters change. Before each change most of the old voters sign a [`Handover`] to the new voters. The ledger keeps the last handovers,
+//! Voters change. Before each change, a majority of the old voters signs a [`Handover`] to the new voters. The ledger keeps the last handovers,
 //! and a [`Certificate`] carries them, so a verifier that was away can follow them from its own [`Roster`].
 
 use std::collections::{BTreeMap, BTreeSet};

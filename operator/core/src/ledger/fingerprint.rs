@@ -1,4 +1,4 @@
-//! One number for everything that a ledger holds, by which replicas are compared.
+//! A hash of the ledger's whole state, by which replicas are compared.
 //!
 //! Two replicas with the same chain head applied the same commands. Only their states show whether the results are equal, and these are too
 //! large to send. The fingerprint is the XOR of the hashes of all rows, so an update costs only the changed rows.

@@ -3,13 +3,12 @@
 //! Input: the state, the current voters and learners, the silent nodes, and the nodes that the leader has given up on. Output: one
 //! [`Step`]; call again when it is done. The rules:
 //!
-//! - 1, 3, 5 or 7 voters. An even number can lose no more of them than the odd number below it.
-//! - A voter that does well keeps its seat: every change of voters is a risk taken.
-//! - A new voter holds its lease, can be reached, knows the federation's level, and is of an owner with as few voters as
-//!   possible; then of such a provider; then of such a region.
+//! - 1, 3, 5 or 7 voters. An even number of voters tolerates no more losses than the odd number below it.
+//! - A healthy voter stays a voter, because every change of voters is a risk.
+//! - A new voter holds its lease, can be reached, knows the federation's level, and belongs to an owner with as few voters as possible. Ties go to the provider with the fewest voters, and then to the region.
 //! - A voter whose seat is gone (its volume was lost, or its member revoked) is removed. A voter that the leader has given up on keeps its
 //!   seat until another member can take it.
-//! - From [`Level::TRUST`] on, only endorsed owners get voters, and no owner gains most votes while three owners can vote.
+//! - From [`Level::TRUST`] on, only endorsed owners get voters, and no owner gains a majority of the votes while three owners can vote.
 //! - No step leaves a quorum without a majority that is alive.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Specifications are held once in a process.
+//! Interns specifications, so that a process holds each specification once.
 //!
 //! A voting member has every workload in the ledger's state, and its hosted and owned workloads again in its slice, which arrives
 //! separately. Both copies are equal, so both are interned here. The pool holds only weak references.

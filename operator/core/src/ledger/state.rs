@@ -1,8 +1,8 @@
 //! The ledger's state machine: everything the federation has decided, as values.
 //!
-//! [`State::apply`] is the only way in. It takes one entry of the log and is a pure function of the state and the
+//! [`State::apply`] is the only function that changes the state. It takes one entry of the log and is a pure function of the state and the
 //! entry: no clock, no randomness, no iteration order that a replica could see differently. A command that breaks a
-//! rule changes nothing but its issuer's sequence number, and its outcome says which rule.
+//! rule changes nothing but its issuer's sequence number, and its outcome names the rule.
 //!
 //! In `state/`:
 //!
@@ -15,7 +15,7 @@
 //! - `trust`: handovers, key rotations and tombstones. `motions`: votes of owners. `circles`: the keys that seal Secrets.
 //! - `standards`: rules and attestations. `quotas`: the limits of teams. `accounts`: the usage of guests.
 //! - `encoding`: the state as bytes.
-//! - `succession`: how it goes on when most voters are gone for good, which no entry can decide.
+//! - `succession`: the recovery after the permanent loss of most voters, which no entry can decide.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

@@ -1,10 +1,9 @@
 //! A member's free capacity: its nodes by shape, and a pod's requests.
 //!
-//! Sums over a cluster say nothing about whether a pod fits: ten nodes with half a core each hold no pod that asks for one. So
-//! a member reports how many nodes it has with how much free ([`Shape`]), and a plan puts pods on these one by one ([`Room`]).
+//! Sums over a cluster say nothing about whether a pod fits: ten nodes with half a core each hold no pod that requests a whole core. So a member reports its nodes in groups with equal free resources ([`Shape`]), and a plan puts pods on these nodes one by one ([`Room`]).
 //!
 //! In `capacity/`: `resources` (amounts), `demand` (a pod's requests), `images` (the images on nodes), `measure` (nodes and pods as
-//! shapes), `quota` (the rest of each quota), `covered` (the placements that a report includes), `room` (the capacity after further
+//! shapes), `quota` (the unused part of each quota), `covered` (the placements that a report includes), `room` (the capacity after further
 //! placements).
 //!
 //! Ignored: node selectors, affinities, volumes, and other facts that only the cluster's scheduler knows. A member with autoscaled nodes

@@ -1,4 +1,4 @@
-//! How a host's objects are doing, by the rules of kstatus: an object is ready when its controller has seen its newest
+//! The health of a host's objects, by the rules of kstatus: an object is ready when its controller has seen its newest
 //! generation and reports it as ready; an object without a controller is ready once it exists.
 //!
 //! The rules follow the kstatus library of sigs.k8s.io/cli-utils. They add the status fields that kstatus ignores: minimum ready time,

@@ -1,10 +1,9 @@
-//! Which jurisdiction is part of which, so that a member in `DE` is in `EU`.
+//! The nesting of jurisdictions, by which a member in `DE` is also in `EU`.
 //!
-//! Two rules, and no other: a subdivision `US-CA` is in its country `US` (ISO 3166-2), and a country is in the groups of the table below.
-//! Whatever else is written is only in itself. The table grows with releases: an operator that does not know a group yet places
-//! nothing in its countries.
+//! There are only two rules: a subdivision `US-CA` is in its country `US` (ISO 3166-2), and a country is in the groups of the table below.
+//! Any other code contains only itself. The table grows with releases: an operator that does not know a group yet places no workload of that group in the group's countries.
 //!
-//! Users may add their own [`Groups`]. These never reach the ledger, where a workload names the countries.
+//! Users may add their own [`Groups`]. Those groups never reach the ledger, where a workload names the countries.
 
 use std::collections::{BTreeMap, BTreeSet};
 

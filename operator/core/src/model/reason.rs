@@ -1,7 +1,6 @@
-//! Why a placement was made or taken away.
+//! The reason for which a placement was created or removed.
 //!
-//! A reason is data: the planner orders by it, the leader counts failovers by it, and a status shows its `Display`. It
-//! stands in the ledger, so variants and fields may be added and never renamed.
+//! A reason is data: the planner orders by it, the leader counts failovers by it, and a status shows its `Display`. The ledger stores reasons, so variants and fields may be added and never renamed.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Which members a workload asks for by their labels, and which taints it tolerates. As with the nodes of a cluster.
+//! Selects members by their labels and taints, as Kubernetes selects the nodes of a pod.
 //!
 //! Besides its owner's labels, each member has built-in labels ([`crate::state::Member::label`]), so that one rule serves for names,
 //! owners, locations and labels.

@@ -1,4 +1,4 @@
-//! The age of a source's objects at a capture. The ledger keeps it, because a source that returns from a backup has forgotten it.
+//! The watermark that says how new a source's objects were at a capture. The ledger stores it, so that a source that returns from a backup is recognised as outdated.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,6 @@
-//! A workload as the ledger has it: manifests, how many replicas, where.
+//! A workload as the ledger stores it: its manifests, its replica counts and its placement rules.
 //!
-//! `WorkloadSpec` is made by [`WorkloadSpec::new`] alone, which checks every rule that needs no cluster; code that
-//! holds one never has to ask whether a manifest has a kind or a replica count fits the mode.
+//! Only [`WorkloadSpec::new`] creates a `WorkloadSpec`, and checks every rule that needs no cluster. So code that holds a specification need not check whether a manifest has a kind or a replica count fits the mode.
 //!
 //! Each file in `workload/` adds one aspect. Start with `manifest` (one object), `kinds` (the facts about each kind), `share` (replicas by
 //! object) and `check` (validation).

@@ -10,7 +10,7 @@
 //!           (a digest of each member's)                              Slice at that entry ───────┘
 //! ```
 //!
-//! A colluding majority can still sign anything, but cannot deny it: any member that kept a checkpoint can show two that contradict each
+//! A colluding majority can still sign anything, but cannot deny it: any member that kept a checkpoint can show two checkpoints that contradict each
 //! other.
 
 use std::collections::{BTreeMap, BTreeSet};

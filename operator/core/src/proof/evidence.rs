@@ -1,4 +1,4 @@
-//! The report for an auditor: the members that hold any part of a workload, signed by most voters.
+//! The report for an auditor: the members that hold any part of a workload, signed by a majority of the voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 

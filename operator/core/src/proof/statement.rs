@@ -1,7 +1,6 @@
 //! Facts about the ledger that a member does not take from the leader alone.
 //!
-//! Before a member deletes data, accepts a new author or hands out a key, it sends a [`Statement`] and a nonce to the leader. Each voter
-//! signs them if the statement holds in its own replica, where every command was checked against its owner's signature.
+//! Before a member deletes data, accepts a new author or hands out a key, it sends a [`Statement`] and a nonce to the leader. Each voter signs both if the statement holds in its own replica, where every command was checked against its owner's signature.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! How many where: replicas divided as evenly as moving little allows.
+//! Divides replicas among members as evenly as possible, while moving few replicas.
 
 use std::{
     cmp::Reverse,

@@ -1,4 +1,4 @@
-//! When a decision is proposed again that the ledger did not take over.
+//! Decides when the leader proposes a decision again that the ledger did not accept.
 //!
 //! The ledger refuses commands that break a rule, and skips rows that were planned on an outdated state. It may accept them later, without
 //! any change that the leader sees. Each proposal is a log entry, so the wait before each retry doubles.

@@ -1,4 +1,4 @@
-//! The level of the federation: what it can be told.
+//! The level of the federation, which decides the commands and fields that its ledger accepts.
 
 use std::{future::pending, sync::Arc};
 

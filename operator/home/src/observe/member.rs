@@ -5,7 +5,7 @@
 //! | [`description`] | this cluster's own `Member` | `Describe` |
 //! | [`hosting_policy`] | `HostingPolicy`s | `PublishGrants` |
 //! | [`kinds`] | definitions of custom kinds, and the API server's discovery | `PublishKinds` |
-//! | [`capacity`] | `Node`s and `Pod`s | nothing: it reports how much this cluster can still run |
+//! | [`capacity`] | `Node`s and `Pod`s | no command: it reports this cluster's free capacity |
 //!
 //! [`Terms`](super::Terms) hands the grants and attributes to the rest of this operator, because a host decides by its own API server's objects only.
 //! [`chart_policy`] writes the `HostingPolicy` of the chart's values.

@@ -1,4 +1,4 @@
-//! That anything changed on which statuses depend.
+//! Waits for a change of any input on which statuses depend.
 
 use futures::{
     FutureExt, Stream, StreamExt,

@@ -1,4 +1,4 @@
-//! What most voters signed of the ledger, in the status of the `Federation`. Pure.
+//! The last checkpoint that most voters have signed, in the status of the `Federation`. Pure.
 
 use hanse_core::{
     checkpoint::{CheckpointError, Told},

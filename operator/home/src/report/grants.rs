@@ -1,4 +1,4 @@
-//! How this cluster's grants stand: whether the ledger has them, and which guests' workloads run under which.
+//! The state of this cluster's grants: whether the ledger has them, and which guests' workloads run under each grant.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,5 +1,4 @@
-//! Numbers of the ledger in the API's types: signed, because Kubernetes' conventions have no unsigned ones. A number
-//! that does not fit becomes the largest. And members, of which there may be too many to name.
+//! Converts the ledger's numbers to the API's types, which are signed because Kubernetes' conventions have no unsigned integers. A number that does not fit becomes the largest value. This module also shortens long lists of members.
 
 /// An index, epoch, generation or term.
 pub(super) fn count(number: u64) -> i64 {

@@ -1,4 +1,4 @@
-//! The objects that the API server refuses to hold: none of them holds up another.
+//! The objects that the API server refuses to store. A refused object delays no other object.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! Keeps the status of each workload of this owner up to date: computes those again about which something has changed, and writes what
-//! differs.
+//! Keeps the status of each workload of this owner up to date: recomputes each status whose inputs have changed, and writes it if it differs.
 
 use std::{collections::BTreeSet, sync::Arc};
 

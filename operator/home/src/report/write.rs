@@ -1,4 +1,4 @@
-//! The write of one status, and the pace of many.
+//! Writes one status, and limits the rate of these writes.
 
 use hanse_operator_member::cluster::{CallError, applying, bounded};
 use kube::{Api, Resource, ResourceExt, api::Patch};

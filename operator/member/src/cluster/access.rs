@@ -1,4 +1,4 @@
-//! What every module that talks to the local API server shares.
+//! The client and the settings that all users of the local API server share.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

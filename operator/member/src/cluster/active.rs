@@ -1,14 +1,12 @@
-//! Whether this operator acts on this cluster, or another of the same member does: a `Lease` object names the one that does.
+//! The election of the active operator among the operators of one member. A `Lease` object names the active operator.
 //!
 //! ```text
 //!  Elector ── takes, renews ──► Lease
-//!     ├─► role(): what the federation is told
+//!     ├─► role(): the role that the federation is told
 //!     └─► guard(): a client that calls only while the Lease is held
 //! ```
 //!
-//! Guarantee: no call of a guarded client begins later than the `Lease` is valid after it was last renewed, so that two operators
-//! of a member do not act at once: not after a process stood still, and not after the API server answered nothing for a while.
-//! An operator that cannot renew remains the active one until it reads that another is: then nobody could have acted.
+//! Guarantee: a guarded client begins no call after the `Lease` has expired, counted from its last renewal. So two operators of a member never act at once, even after a process was paused or the API server was unavailable. An operator that cannot renew the `Lease` keeps the active role until it reads that another operator has the role, because no operator can act while the API server is unavailable.
 
 use std::time::Duration;
 

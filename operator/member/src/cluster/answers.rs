@@ -1,4 +1,4 @@
-//! When the local API server last answered.
+//! The time of the local API server's last response.
 
 use std::time::Duration;
 

@@ -1,8 +1,7 @@
-//! What runs comes before what is shown.
+//! Lets the starts of workloads go before the writes of their statuses.
 //!
-//! When a cluster is lost, the others get hundreds of workloads at once, and the statuses of as many change several times
-//! meanwhile. An API server that writes both at once starts the last workload twice as late. So statuses and Events of workloads wait while
-//! many workloads do, and are then written once.
+//! When a cluster is lost, the other clusters get hundreds of workloads at once, and as many statuses change several times
+//! meanwhile. An API server that writes both at once starts the last workload twice as late. So statuses and Events of workloads wait while many workloads are queued, and are then written once.
 
 use std::{sync::Arc, time::Duration};
 

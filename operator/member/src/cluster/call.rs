@@ -1,4 +1,4 @@
-//! One call to the local API server: limited in time, in the name of the operator, with an error that tells whether a
+//! One call to the local API server: with a timeout, with the operator as its field manager, and with an error that tells whether a
 //! retry can succeed.
 
 use std::{future::Future, time::Duration};

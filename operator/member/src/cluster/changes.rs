@@ -1,4 +1,4 @@
-//! That objects of a kind changed, for those who then look for themselves.
+//! A signal that objects of a kind have changed. Its receivers then read the objects themselves.
 
 use futures::{Stream, StreamExt};
 use kube::{

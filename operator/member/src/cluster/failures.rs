@@ -1,4 +1,4 @@
-//! Failures that are said once, however often something is tried again.
+//! Logs a failure once, however often the operation is retried.
 
 /// Tells the first failure from those that follow it without a success between.
 #[derive(Debug, Default)]

@@ -1,8 +1,7 @@
-//! What the answer of an API server means: whose fault it is, and the reason in one line. Pure.
+//! Interprets an error response of an API server: whether the request or the server is at fault, and the reason in one line. Pure.
 //!
 //! An API server reports a field that the schema does not have, or a value of the wrong type, as an internal error if it
-//! finds it in a server-side apply. It puts the reason for an invalid field behind a dump of the whole value. Both are
-//! put right here, so that nobody else has to read messages.
+//! finds it in a server-side apply. It puts the reason for an invalid field behind a dump of the whole value. This module corrects both cases, so that no other module has to parse messages.
 
 use kube::core::Status;
 

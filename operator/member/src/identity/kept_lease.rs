@@ -1,7 +1,7 @@
 //! The end of this member's lease, for the next process on the same machine.
 //!
 //! It is stored on the clock of the machine, which no process restart and no setting of the wall clock changes. A machine
-//! that was restarted has another boot id, and then the lease is over: nothing of an earlier boot runs any more.
+//! that was restarted has another boot id, and then the lease is over: no process of an earlier boot runs any more.
 
 use std::{io, path::Path, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The membership of a running operator: in its file, and for everybody who follows it.
+//! The membership of a running operator, stored in its file and published to the tasks that watch it.
 
 use std::{
     path::{Path, PathBuf},

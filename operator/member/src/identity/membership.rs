@@ -1,4 +1,4 @@
-//! What a member stores about its federation between two starts.
+//! The facts about its federation that a member stores between two starts.
 
 use std::{collections::BTreeSet, path::Path};
 

@@ -1,4 +1,4 @@
-//! The keys and the beliefs that a voter takes from its member.
+//! The keys and the trusted voters that a voter takes from the member in which it runs.
 
 use hanse_core::{certificate::Roster, id::PrivateKey, keyring::Keyring};
 

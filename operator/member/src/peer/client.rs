@@ -2,7 +2,7 @@
 //!
 //! When a peer stops answering without closing its connection, keepalive detects it within three fifths of a lease: the
 //! calls under way fail. The next call dials again, and fails within the same time ([`Timings`]). So a member whose
-//! voter is gone has time to attach to another one.
+//! voter is gone has time to attach to another voter.
 //!
 //! Nothing is retried here. A call on a channel that cannot connect fails with `Unavailable` and the reason. A caller
 //! that retries in a loop must pause between attempts.

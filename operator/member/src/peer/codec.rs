@@ -1,4 +1,4 @@
-//! How messages are encoded: as gRPC has it, with small buffers.
+//! The gRPC codec of the messages, with small buffers.
 
 use std::marker::PhantomData;
 

@@ -1,4 +1,4 @@
-//! How many connections each key may hold, and for how long.
+//! Limits the number and the lifetime of each key's connections.
 //!
 //! TLS accepts every key, because a newcomer must be able to send its join request. So that strangers cannot use up the
 //! sockets that members need, members and strangers have separate limits, a stranger's connection is closed after

@@ -1,5 +1,4 @@
-//! The TLS handshakes that are under way. When there are too many, the oldest gives way: who sends nothing shuts nobody out.
-//! It had the time that honest callers need: when thousands call at once, those who came first are served first.
+//! The TLS handshakes that are under way. When there are too many, the oldest handshake is dropped, so silent callers cannot lock other callers out. A handshake is dropped only after the time that an honest caller needs, so of thousands of simultaneous callers, the first callers are served first.
 
 use std::{collections::BTreeMap, time::Duration};
 

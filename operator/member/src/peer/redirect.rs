@@ -1,5 +1,4 @@
-//! A refusal that names the voters to ask instead, in the metadata of its status: a caller that does not know of it sees the
-//! refusal alone.
+//! A refusal that names the voters to ask instead, in the metadata of its status: a caller that does not know this metadata sees a plain refusal.
 
 use hanse_core::quorum::MAX_VOTERS;
 use prost::Message as _;

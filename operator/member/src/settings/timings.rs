@@ -1,4 +1,4 @@
-//! The flags that say how fast a loss is noticed.
+//! The flags that set how fast the loss of a member is detected.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How a stream to a voter is opened, and why one ends.
+//! Opens a stream to a voter, and names the cause of a stream's end.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

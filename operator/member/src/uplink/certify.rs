@@ -1,4 +1,4 @@
-//! Has most voters confirm a fact before this member acts on it.
+//! Asks a majority of the voters to confirm a fact before this member acts on that fact.
 
 use hanse_core::{
     certificate::Roster,

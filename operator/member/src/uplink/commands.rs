@@ -1,7 +1,7 @@
 //! The member's commands: numbered, signed and sent one after the other.
 //!
 //! The ledger accepts a member's numbers in order only and answers a repetition with the first outcome. So one command
-//! is in flight at a time, and one whose outcome is unknown is sent again, byte for byte, on the next stream.
+//! is in flight at a time, and a command whose outcome is unknown is sent again, byte for byte, on the next stream.
 
 use hanse_core::{
     command::{Command, SignedCommand},

@@ -1,4 +1,4 @@
-//! This member's way to the voter of a shell or a tunnel.
+//! Connects this member to the voter that joins the streams of a shell or a tunnel.
 
 use hanse_core::inspection::Meeting;
 use tokio::io::DuplexStream;

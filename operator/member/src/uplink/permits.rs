@@ -1,4 +1,4 @@
-//! The state on which this member's workloads outlast its lease. Every operator of the member keeps its own.
+//! The state that lets this member's workloads run beyond its lease. Each operator of the member keeps its own state.
 
 use std::{
     collections::BTreeMap,

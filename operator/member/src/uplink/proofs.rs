@@ -1,4 +1,4 @@
-//! What most voters signed of the ledger, and whether this member is told the same.
+//! The checkpoints of the ledger that most voters have signed, and whether this member's slice matches them.
 
 use std::{collections::VecDeque, sync::Arc};
 

@@ -1,4 +1,4 @@
-//! Why this member has not been attached since it last was.
+//! The reasons for which this member's attempts to attach have failed since its last stream.
 
 use std::collections::BTreeSet;
 

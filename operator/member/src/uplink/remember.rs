@@ -1,4 +1,4 @@
-//! Stores for the next process of this member when its lease ends, and what most voters signed last.
+//! Stores the end of the lease and the last signed checkpoint for the next process of this member.
 
 use std::{
     io,

@@ -1,6 +1,6 @@
-//! Who owns which field of an object, and what server-side apply makes of it.
+//! The field managers of an object, and server-side apply.
 //!
-//! As in Kubernetes, with one thing left out: a list is one field here, whatever its schema says. So two managers cannot own
+//! The rules are those of Kubernetes, with one exception: a list is one field here, whatever its schema says. So two managers cannot own
 //! items of one list, as they can own the containers of a pod.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! The kinds that the API server serves, and the documents that say so.
+//! The kinds that the API server serves, and its discovery documents.
 
 use hanse_crds::{
     FederatedQuota, FederatedWorkload, Federation, FederationRules, HostingPolicy, Inspection,

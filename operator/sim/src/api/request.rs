@@ -1,4 +1,4 @@
-//! What a request of HTTP asks for.
+//! Parses an HTTP request into its verb and its resource.
 
 use std::{borrow::Cow, collections::BTreeMap};
 

@@ -1,4 +1,4 @@
-//! The objects of one cluster, each write a revision, and what became of them for those who watch.
+//! The objects of one cluster. Each write gets a revision, and is recorded for the watches.
 
 use std::{
     collections::{BTreeMap, VecDeque},

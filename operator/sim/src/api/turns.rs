@@ -1,4 +1,4 @@
-//! Whether the operators of one member act on its cluster in turn.
+//! Checks that the operators of one member never act on its cluster at the same time.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The stream of a watch: what changed, soon after it did, until the API server is down or the watch has lasted long enough.
+//! The stream of a watch. It sends each change after a short delay, until the API server is down or the watch times out.
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};

@@ -1,4 +1,4 @@
-//! What a fault does to machines, links and API servers.
+//! Applies a fault to machines, links and API servers.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Keeps the catalog up to date with the slice and the probes. Each round costs the rows that changed.
+//! Keeps the catalog up to date with the slice and the probes. The cost of a round depends only on the rows that have changed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

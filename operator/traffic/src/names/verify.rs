@@ -1,4 +1,4 @@
-//! Checks a row from the leader. The leader is believed about the presence of hosts, and about no name or address. Pure.
+//! Checks a row from the leader. The leader is trusted to say which hosts are alive, but not to supply a name or an address. Pure.
 
 use hanse_core::{
     id::{FederationId, WorkloadKey},

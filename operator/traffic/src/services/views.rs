@@ -1,4 +1,4 @@
-//! The leader's rows about gateways and Services, once most voters have certified them. The leader is believed only about silence.
+//! The leader's rows about gateways and Services, once most voters have certified them. The leader is trusted only to say which members are silent.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

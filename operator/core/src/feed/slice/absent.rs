@@ -1,4 +1,4 @@
-//! Pods that a host should run and could not make.
+//! Pods that a host should run and could not create.
 
 use super::{AssignedPlacement, PlacementPhase, PlacementReport};
 use crate::{command::Command, workload::Demands};

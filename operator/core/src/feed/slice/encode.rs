@@ -1,5 +1,4 @@
-//! The updates of slices as the leader sends them, in JSON. The lists of members are the same for all, so they are written once, and each
-//! update has them between the parts that only its member gets.
+//! Serializes the leader's updates of slices to JSON. The lists of members are the same in all slices, so they are serialized once, and inserted between the parts that are specific to each member.
 
 use bytes::Bytes;
 use imbl::OrdMap;

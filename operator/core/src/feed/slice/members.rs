@@ -1,8 +1,7 @@
 //! The leader's copy of the list of members and of its soft state about them. A member gets only the rows that it lacks, and each row is
 //! serialized once for all members.
 //!
-//! The list is most of a slice where there are many members, and when another leads, all of them attach anew. So rows are in groups by
-//! their names, and the digest of a group is the sum of the digests of its rows. So a changed row costs one addition, and two groups can be
+//! The list is most of a slice where there are many members, and all members attach again when the leader changes. So the rows are grouped by their names, and the digest of a group is the sum of the digests of its rows. A changed row then costs one addition, and two groups can be
 //! joined by adding their digests.
 
 use std::{

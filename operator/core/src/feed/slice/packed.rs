@@ -1,11 +1,11 @@
-//! Text in JSON that is partly compressed.
+//! JSON text that is partly compressed.
 //!
 //! ```text
 //! {"whole":{"slice":{…,"members":{ gzip , gzip , gzip },"heard":{ gzip },…}}}
 //! ```
 //!
 //! The part that all members receive is compressed once, and each member's own part surrounds it. JSON never contains the first byte of a
-//! gzip member, so a reader finds each. No secret is compressed together with another party's text.
+//! gzip member, so a reader finds each compressed part. No secret is compressed together with another party's text.
 
 use std::io::{self, Read as _, Write as _};
 

@@ -1,7 +1,7 @@
 //! Specifications and member rows that a member has already, and that are not sent again.
 //!
 //! A specification may be a megabyte, while a typical change is a replica count or a report. A workload's generation identifies its
-//! specification: it is the index of the entry that put it.
+//! specification: it is the index of the log entry that stored the specification.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,4 +1,4 @@
-//! Each row of a slice, from the state and the standing.
+//! Builds each row of a slice from the ledger's state and the members' reports.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,4 @@
-//! The slices of all members. Each row is made once for each change, however many members receive it, and they share the tables.
+//! The slices of all members. Each row is built once for each change, however many members receive it, and the slices share their tables.
 
 use std::{collections::BTreeSet, mem, sync::Arc};
 

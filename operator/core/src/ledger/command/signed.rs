@@ -1,7 +1,7 @@
 //! The signed envelope in which a command travels.
 //!
-//! A command is bound to one federation, one issuer, one lane and one number in that lane, and signed over all of it:
-//! a leader can delay or drop it, but not forge it, change it, play it twice or carry it to another federation. A decision of a
+//! A command is bound to one federation, one issuer, one lane and one number in that lane, and its signature covers all of these fields:
+//! a leader can delay or drop it, but not forge it, change it, replay it or use it in another federation. A decision of a
 //! leader is bound to its term as well.
 
 use serde::{Deserialize, Serialize};

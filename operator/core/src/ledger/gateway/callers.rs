@@ -1,4 +1,4 @@
-//! The callers from outside a tenant's namespace that a gateway admits: those that would reach the Service's pods if these ran here.
+//! The callers from outside a tenant's namespace that a gateway admits. A caller is admitted if it would reach the Service's pods in this cluster.
 
 use std::{collections::BTreeSet, net::IpAddr};
 

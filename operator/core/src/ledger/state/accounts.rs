@@ -1,4 +1,4 @@
-//! The usage of guests. A host reports the metered totals, and the ledger adds up the most that the guest's specifications asked of it.
+//! The usage of guests. A host reports the metered totals, and the ledger adds up the most that the guest's specifications have requested from that host.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

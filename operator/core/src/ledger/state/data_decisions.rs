@@ -1,4 +1,4 @@
-//! The owner's decisions about the data of a workload, and the memory of where a deleted workload left its data.
+//! The owner's decisions about the data of a workload, and the record of the members in which a deleted workload left its data.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The state as bytes, in snapshots and backups: one for the version, then JSON.
+//! The state as bytes, in snapshots and backups: one byte for the version of the format, then JSON.
 
 use serde::{Deserialize, de::IgnoredAny};
 

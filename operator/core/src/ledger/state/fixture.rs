@@ -1,4 +1,4 @@
-//! For tests: the row of a member, so that a new field needs a value in one place.
+//! A member's row for tests, so that a new field needs a value in only one place.
 
 use std::sync::Arc;
 

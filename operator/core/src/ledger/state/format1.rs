@@ -1,7 +1,7 @@
 //! Ledgers of format 1: their snapshots are converted, and their logs are applied by the rules under which they were written.
 //!
 //! A replica that replays the log and a replica that reads a later snapshot must reach the same state. So, while [`State::format_1`] is
-//! set, the state holds nothing that a snapshot of format 1 could not tell. The first command in a newer encoding clears the flag.
+//! set, the state holds nothing that a snapshot of format 1 could not express. The first command in a newer encoding clears the flag.
 
 mod convert;
 

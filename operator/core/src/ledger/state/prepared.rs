@@ -1,6 +1,6 @@
 //! Standbys: members that have a workload's objects ready at zero replicas, so that a takeover changes only a number.
 //!
-//! Such a host is no second copy: a `Single` never waits for one. So a member becomes one only when nothing of the workload can run there.
+//! A standby does not count as a running copy, so a `Single` never waits for a standby to stop. A member therefore becomes a standby only when no pod of the workload can run there.
 
 use super::{Lease, State};
 use crate::{

@@ -1,7 +1,6 @@
-//! How a ledger goes on when most of its voters are gone for good.
+//! The recovery of a ledger after the permanent loss of most of its voters.
 //!
-//! No entry can decide that, because no majority is left to commit one. Owners decide it, each for the own cluster
-//! (docs/adr/0026): one replica goes on as the whole ledger, and the members that are left follow it.
+//! No log entry can decide the recovery, because no majority is left to commit an entry. Each owner decides it for their own cluster (docs/adr/0026): one replica continues as the whole ledger, and the remaining members follow that replica.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The rules without the envelope of a command, on a copy of the state that no ledger has: for simulations, and for the planner's tests.
+//! Applies the rules of commands to a copy of the state, without signed envelopes. Simulations and the planner's tests use these functions.
 //!
 //! Each function has the effect of the command that it names, from an authorized issuer.
 

@@ -1,4 +1,4 @@
-//! The workloads of a federation, with how much each owner has.
+//! The workloads of a federation, with the totals of each owner.
 
 use std::ops::Deref;
 

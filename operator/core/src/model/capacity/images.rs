@@ -1,4 +1,4 @@
-//! Which images a cluster has: pods that use them start there without pulling any.
+//! The images that a cluster's nodes have. A pod that uses only these images starts without a pull.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The rest of a cluster's `ResourceQuota`s for the pods of each namespace.
+//! The unused part of a cluster's `ResourceQuota`s, for the pods of each namespace.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The names that `CloudNativePG` makes in each cluster for that cluster alone. A client that uses them fails outside the primary's member.
+//! The names of objects that `CloudNativePG` creates in each cluster for that cluster alone. A client that uses such a name fails outside the primary's member.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The declaration of a driver, and the objects that all drivers share.
+//! The declaration of a data driver, and the objects that all drivers share.
 
 use serde_json::{Value, json};
 

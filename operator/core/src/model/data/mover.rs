@@ -1,4 +1,4 @@
-//! The mover of one set of volumes: its pod runs like the application's pod.
+//! The mover of one set of volumes. Its pod gets the scheduling and security settings of the application's pod.
 
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@
 //!  failover:  the primary's lease ends ─► each follower stops receiving, and attests its position ─► the highest position starts
 //! ```
 //!
-//! Each step is a command that its own member signs, so a leader can skip none.
+//! Each step is a command that the acting member signs, so a leader cannot skip a step.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Reads the metrics of a driver's pod, and the facts that they prove.
+//! Parses the metrics of a driver's pod, and derives the facts that they prove.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! When an object of each kind is ready.
+//! The readiness rule of each kind.
 
 use serde_json::Value;
 

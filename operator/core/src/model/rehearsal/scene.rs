@@ -1,4 +1,4 @@
-//! The objects of a rehearsal. Its pods have production's passwords, so nothing here may lead out of the namespace.
+//! The objects of a rehearsal. Its pods have production's passwords, so no object may give them a route out of the namespace.
 
 use std::collections::BTreeMap;
 

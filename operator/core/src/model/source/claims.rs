@@ -1,4 +1,4 @@
-//! The claims that a source has had. A claim that a person has deleted is neither made again nor used empty, until the owner decides so.
+//! The claims that a source has had. A claim that a person has deleted is neither recreated nor used while it is empty, until the owner decides so.
 
 use std::collections::{BTreeMap, BTreeSet};
 

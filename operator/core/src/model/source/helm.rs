@@ -1,4 +1,4 @@
-//! Helm's records of a release, and the guard that keeps Helm from deploying where its hooks and its code would part.
+//! Helm's records of a release, and the guard that denies a Helm command whose hooks would run in another cluster than the application.
 
 use serde_json::{Value, json};
 

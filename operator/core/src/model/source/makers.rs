@@ -1,4 +1,4 @@
-//! The custom objects of a release whose controllers make pods or Secrets.
+//! The custom objects of a release whose controllers create pods or Secrets.
 
 use std::collections::BTreeMap;
 

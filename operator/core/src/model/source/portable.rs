@@ -1,4 +1,4 @@
-//! Makes a manifest of a live object, without the additions of its cluster.
+//! Turns a live object into a manifest, without the fields that its cluster has added.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! Which other workloads a workload runs beside, and from which it keeps away.
+//! Affinity between workloads: the workloads beside which a workload must run, and the workloads that it must avoid.
 
 use super::{PlacementRules, SpecError, items::check_items};
 use crate::id::ObjectName;

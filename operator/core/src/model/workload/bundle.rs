@@ -1,6 +1,6 @@
 //! A chart that is too large for one workload, or spans namespaces: a main workload and its companions.
 //!
-//! A companion runs where the main workload does, and is deleted with it. Each names the other, so the author of the main workload
+//! A companion runs where the main workload does, and is deleted with it. The main workload and the companion name each other, so the author of the main workload
 //! gains no rights in the namespace of a companion.
 
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The domicile of a workload against the jurisdictions that it asks for by label.
+//! Compares the domicile of a workload with the jurisdictions that its label selector asks for.
 
 use super::{PlacementRules, SpecError};
 use crate::{

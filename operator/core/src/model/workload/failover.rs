@@ -1,4 +1,4 @@
-//! When a part of a workload leaves a member, and when it moves back. Pure.
+//! `spec.failover`: the times after which a share of a workload leaves a member, and after which it moves back.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How long a pod of a workload may take to end after it was asked to. Pure.
+//! The longest termination grace period among the pods of a workload.
 
 use super::{Manifest, Stop, WorkloadSpec};
 use crate::json::Json;

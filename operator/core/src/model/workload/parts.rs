@@ -1,10 +1,10 @@
-//! A Job that several members run at once: written as several Jobs, each of which one member runs. Pure.
+//! A Job that several members run at once. It is split into several Jobs, its parts, and one member runs each part.
 //!
 //! The author's operator writes the parts out ([`write_parts`]) before the workload reaches the ledger. So each part starts, ends and fails
 //! over by itself, and a finished part does not run again after a loss. `completions` of an existing Job is immutable, so a Job divided
 //! like replicas could not take over another member's work.
 //!
-//! A share counts the parts of a Job under the ID of the whole, which no object has, and names each part that its member runs.
+//! A share counts the parts of a Job under the ID of the whole Job, which no object has, and names each part that its member runs.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,7 @@
-//! Which pods a namespace with a pod-security level lets in, as far as their manifest tells.
+//! Predicts from a manifest whether a namespace with a Pod Security level admits its pods.
 //!
-//! The API server of the host decides. These are the rules of the
-//! [Pod Security Standards](https://kubernetes.io/docs/concepts/security/pod-security-standards/) that are broken most often, not all of
-//! them. Each holds in every version of Kubernetes that Hanse supports.
+//! The API server of the host decides. This module has only the rules of the
+//! [Pod Security Standards](https://kubernetes.io/docs/concepts/security/pod-security-standards/) that are broken most often. Each of these rules holds in every version of Kubernetes that Hanse supports.
 
 use std::collections::BTreeSet;
 

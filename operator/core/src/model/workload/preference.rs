@@ -1,4 +1,4 @@
-//! Which members a workload goes to first.
+//! The members that a workload prefers.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! How the objects of a workload are applied and removed, where its author has a choice.
+//! The options by which an author controls how the objects of a workload are applied and removed.
 
 use serde::{Deserialize, Serialize};
 

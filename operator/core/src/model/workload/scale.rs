@@ -1,4 +1,4 @@
-//! Where an object has the number of its replicas. Pure.
+//! Finds the field in which each object of a workload has its replica count.
 //!
 //! For built-in kinds the field is known. A custom kind scales if its CRD declares the `scale` subresource. [`ScalePaths::write_into`]
 //! copies the path into an annotation of each manifest, so that readers of the workload need no CRD. An author may also write the

@@ -1,4 +1,4 @@
-//! The field in which an object has its number of replicas.
+//! The path of the field in which an object has its replica count.
 
 use std::{borrow::Cow, fmt, str::FromStr};
 

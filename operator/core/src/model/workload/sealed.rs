@@ -1,7 +1,7 @@
 //! The Secret values of a specification, and the placeholders that stand for them in the ledger.
 //!
 //! Each value becomes `hanse.dev/sealed:PATH`, and all values travel in one ciphertext. A user who edits a copy can leave a
-//! placeholder, replace it or delete it. The cipher is the operator's.
+//! placeholder, replace it or delete it. The operator encrypts and decrypts the values.
 
 use std::{collections::BTreeMap, fmt};
 

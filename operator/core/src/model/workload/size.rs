@@ -1,4 +1,4 @@
-//! How large a workload may be: every voter keeps it, and every leader divides it.
+//! The limits on the size of a workload. They exist because every voter stores the workload, and every leader divides it.
 
 use super::{MAX_SPEC_BYTES, Manifest, Share, SpecError, WorkloadSpec};
 

@@ -1,4 +1,4 @@
-//! In how many failure domains a workload runs, and how evenly.
+//! The rules for the number of failure domains in which a workload runs, and for the skew between them.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Whether a part of a workload may run a second time for a while, because the member that runs it is silent. Pure.
+//! Decides whether a share of a workload may run a second time for a while, because the member that runs it is silent.
 
 use super::{Manifest, ManifestId, Mode, SurgeWhen, WorkloadSpec};
 

@@ -1,4 +1,4 @@
-//! How many replicas a workload has at which time: the entries of a crontab.
+//! The replica count of a workload by time, from the entries of a crontab.
 
 use cronexpr::jiff::{
     Timestamp,

@@ -1,4 +1,4 @@
-//! In which order the objects of a workload are applied, and how each is stopped. Pure.
+//! The order in which the objects of a workload are applied, and the way in which each object is stopped.
 //!
 //! An object is applied after the objects that it refers to. Removal is in reverse order, so that a pod never outlives its `ServiceAccount`
 //! or its `Secret`.

@@ -1,4 +1,4 @@
-//! Whether a member's slices match the decisions of a majority of the voters.
+//! Checks that a member's slices match the decisions of a majority of the voters.
 
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@
 //!                                        └────────────────────── compare ◄────────────────────────────────────┘
 //! ```
 //!
-//! In `simulate/`: `world`, the copy and its planner; `outcome`, how it ends; `forecast`, the loss of every failure domain in turn.
+//! In `simulate/`: `world`, the copy and its planner; `outcome`, the result of a simulation; `forecast`, the loss of every failure domain in turn.
 //!
 //! A copy of the state is cheap, and nothing here reaches the ledger. A simulation shows the end of a failover: lost members have stopped,
 //! and all other members have completed their removals.

@@ -1,7 +1,7 @@
 //! The moment at which a workload leaves a drained member.
 //!
-//! A `Divided` workload leaves once other members run all its replicas; until then they surge. A `Duplicated` workload leaves once
-//! another copy is ready, if there is another. Any other workload leaves at once: a `Single` must stop before its successor starts.
+//! A `Divided` workload leaves once other members run all its replicas; until then those members run its replicas in addition to their own. A `Duplicated` workload leaves once
+//! another copy is ready, if another copy exists. Any other workload leaves at once: a `Single` must stop before its successor starts.
 
 use super::view::PlanView;
 use crate::{

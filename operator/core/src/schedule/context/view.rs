@@ -1,4 +1,4 @@
-//! The federation as one plan sees it.
+//! The view of the federation that one run of the planner uses.
 
 use std::collections::BTreeSet;
 

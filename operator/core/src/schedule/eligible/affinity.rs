@@ -1,7 +1,7 @@
-//! Workloads that run beside others or keep away from them (`placement.together`, `placement.apart`).
+//! Workloads that must run beside other workloads, or must avoid them (`placement.together`, `placement.apart`).
 //!
 //! The workload with the rule gives way, and the named workload is placed as if it were alone. If workloads name each other in a cycle,
-//! later names give way, whichever workload has the rule. So the first stays, and the rest settle after it.
+//! later names give way, whichever workload has the rule. So the workload with the first name stays, and the other workloads settle after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The members that may host workloads of the same needs, and why the others may not.
+//! The members that may host workloads of the same needs, and the reason for the exclusion of each other member.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

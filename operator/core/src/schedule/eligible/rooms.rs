@@ -1,4 +1,4 @@
-//! The free capacity of each member: its last report, less the placements since.
+//! The free capacity of each member: the capacity in its last report, minus the placements since that report.
 
 use std::{
     borrow::Cow,

@@ -1,5 +1,4 @@
-//! Which failures a workload survives: of which kind of domain any one may be lost, so that a member is left that may host it, and a
-//! quorum that can decide so.
+//! Finds the kinds of failure domain whose loss a workload survives. After the loss of any one domain of such a kind, a member is left that may host the workload, and a quorum is left that can decide the failover.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

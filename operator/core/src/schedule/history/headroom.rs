@@ -1,14 +1,14 @@
 //! Autoscaler limits follow use: an autoscaler at its limit gets a part of the unused headroom in other members.
 //!
 //! ```text
-//!  rows, reports ─► Headroom::note (who is at the limit, who is far from it) ─► judge, after PATIENCE ─► Observations ─► limits divided anew
+//!  rows, reports ─► Headroom::note (hosts at their limit, hosts far below it) ─► judge, after PATIENCE ─► Observations ─► limits divided anew
 //! ```
 //!
 //! - The limits always add up to `maxReplicas`. A member gives away at most half of its unused headroom, so that it can still grow at once.
 //!   It regains headroom in the same way.
 //! - Only a member whose replicas are all ready gains headroom: a higher limit does not help pods that wait for a node. Such pods count as
 //!   unused headroom.
-//! - This needs a workload with exactly one autoscaler: hosts do not report on several separately.
+//! - This needs a workload with exactly one autoscaler: hosts do not report on several autoscalers separately.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Members that are lost and may come back: a part stays with them for as long as `failover.after` says.
+//! Members that are lost and may come back: a lost member keeps its share for the time `failover.after`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,11 +1,10 @@
 //! Refusals: a share that its host cannot apply moves to a member that can.
 //!
-//! - A share leaves a member that has refused it without a break for `failover.unplaceableAfter`, if nothing that runs is
-//!   lost by that: nothing of it runs there, or another host is ready with the same generation. The row that takes it away has
+//! - A share leaves a member that has refused it without a break for `failover.unplaceableAfter`, if the move ends no needed pod: no pod of the share runs there, or another host is ready with the same generation. The row that removes the share has
 //!   the reason `MemberRefused`.
-//! - A member that only has the objects ready (`failover.standby`) refuses them likewise, and another one takes its place.
+//! - A standby (`failover.standby`) that refuses the objects is replaced by another member in the same way.
 //! - That member is avoided (`Workload::avoided`, in the ledger) until the workload is edited or [`AVOIDED_FOR`] is over.
-//! - What runs also stays where an override is for that member: others do not have the mistake that may be in it.
+//! - A running share also stays if an override names its member: the other members do not get the mistake that the override may have.
 //! - A job that waits in its host's Kueue leaves in the same way. It avoids that member only until it runs elsewhere.
 //! - A share that no member takes stays where it is.
 

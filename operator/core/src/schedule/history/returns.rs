@@ -1,11 +1,8 @@
 //! Returned members: the replicas that other members took over move back after a while.
 //!
-//! A row says why it was made. While one says that a member was lost or drained, and that member has nothing of the workload,
-//! its part is with others. Once that member was well without a break for `failover.failback.after`, it is due to get it back; the
-//! planner does the rest (`failback`).
+//! Each row records its reason. While a row says that a member was lost or drained, and that member has no share of the workload, other members run its share. Once that member has been healthy without a break for `failover.failback.after`, it is due to get its share back. The planner's module `failback` then moves the replicas.
 //!
-//! A workload with `placement.rebalance` needs no such row: any member that was well for [`FAILBACK_AFTER`] may get a part of it, and any at
-//! all where its owner has just asked for it.
+//! A workload with `placement.rebalance` needs no such row: each member that has been healthy for [`FAILBACK_AFTER`] may get a share. If the owner has just requested a rebalance, any member may get a share.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,7 +1,7 @@
-//! Replicas that a member does not keep ready although others do: its nodes died, or others filled them first.
+//! Replicas that a member does not keep ready, although other members do. The member's nodes have died, or other pods have filled them.
 //!
 //! ```text
-//!  reports ─► Unready::note (what was ready, and is not) ─► judge ─► Observations ─► the rest runs elsewhere
+//!  reports ─► Unready::note (replicas that became unready) ─► judge ─► Observations ─► the rest runs elsewhere
 //! capacities ─► (pods that wait for a node) ──────────────────┘
 //! ```
 //!
@@ -10,7 +10,7 @@
 //! - A job is lacking while one of its pods finds no node.
 //! - Replicas that are lacking for `failover.unhealthyAfter` without a break move, if another host is ready with the same generation or
 //!   there is no other host. A workload that fails everywhere stays.
-//! - For as long as a member that refused something, that member gets no more of the workload than it had ready.
+//! - That member then gets no more replicas of the workload than it had ready, for as long as the planner avoids a member after a refusal.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -1,8 +1,6 @@
 //! Preemption: workloads of a lower priority give up pods for a workload that fits on no member.
 //!
-//! Only workloads of the same owner that are `preemptible` give something up, the least important first. Each pod that goes makes room
-//! for one of the other workload. So it must ask for at least as much, and tolerate no taint that the other does not. One plan takes
-//! away and places; the scheduler of the cluster lets the new pods wait until the others have ended.
+//! Only workloads of the same owner that are `preemptible` give up pods, the workload with the lowest priority first. Each preempted pod makes room for one pod of the preempting workload. So the preempted pod must request at least as much, and tolerate no taint that the new pod does not tolerate. A single plan removes the old replicas and places the new replicas; the cluster's scheduler lets the new pods wait until the old pods have ended.
 //!
 //! A divided workload loses as many replicas as needed. An undivided workload leaves the member entirely.
 //!

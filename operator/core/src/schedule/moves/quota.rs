@@ -1,4 +1,4 @@
-//! Takes the starts that a team's quota does not allow out of a selection. The ledger would skip their rows.
+//! Removes from a plan the starts that a team's quota does not allow. The ledger would skip their rows.
 
 use std::collections::BTreeSet;
 

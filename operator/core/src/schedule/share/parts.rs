@@ -1,4 +1,4 @@
-//! Which member runs which part of a Job: each as many as its share counts.
+//! Assigns the parts of a Job to members. Each member runs as many parts as its share counts.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Which members a workload prefers, and how these are filled before others.
+//! Fills the members that a workload prefers before the other members.
 //!
 //! Members of equal rank form a tier. New replicas go to the first tier with room, evenly within it. Surplus replicas leave the last tier.
 //! No other replica moves.

@@ -1,10 +1,9 @@
-//! Replicas divided so that the rules about domains hold.
+//! Divides replicas so that the spread rules about failure domains hold.
 //!
 //! The rules apply to running replicas, and as few replicas as possible move. An empty domain counts only for `min`, so a new or returning
 //! domain causes no move.
 //!
-//! One replica after the other goes where the fewest are in its domains. Where that leaves some out, `search` tries fewer domains. Cost: replicas that are placed or moved, times combinations of
-//! domains.
+//! Each replica in turn goes to the member whose domains have the fewest replicas. If that leaves replicas without a member, `search` tries fewer domains. The cost is the number of placed or moved replicas, times the number of combinations of domains.
 
 use std::collections::{BTreeMap, BTreeSet};
 

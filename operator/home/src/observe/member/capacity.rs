@@ -1,4 +1,4 @@
-//! How much this cluster can still run, measured from its nodes, pods and quotas and reported to the planner.
+//! This cluster's free capacity, measured from its nodes, pods and quotas and reported to the planner.
 //!
 //! ```text
 //!  watch of nodes  ─┐
@@ -10,7 +10,7 @@
 //! While a list is incomplete nothing is reported, and the last report stays: an incomplete list would show used capacity as free. Pods that have
 //! ended are not in the watch.
 //!
-//! Of a cluster that gets more nodes when pods wait for them, only the quotas are watched.
+//! In a cluster with a node autoscaler, only the quotas are watched.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,7 +1,6 @@
-//! The kinds that this cluster serves, published to the planner, so that nothing is placed here that cannot exist here.
+//! The kinds that this cluster serves, published to the planner, so that no workload is placed here whose kinds this cluster lacks.
 //!
-//! A watch of definitions says when to look: at once, and again while the API server catches up with a definition that is
-//! established. Kinds of an aggregated API are looked for with [`LOOK_AGAIN`]. Where the API server says that its
+//! A watch of CRDs triggers the discovery: at once, and again while the API server catches up with an established CRD. The kinds of an aggregated API are polled at the interval [`LOOK_AGAIN`]. Where the API server says that its
 //! knowledge of a group is out of date, the group's last known kinds stay.
 
 use std::{collections::BTreeSet, time::Duration};

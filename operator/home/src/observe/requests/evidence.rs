@@ -1,4 +1,4 @@
-//! Hands attestations to the ledger, and has the voters sign a report for an auditor.
+//! Hands attestations to the ledger, and asks the voters to sign a report for an auditor.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! Writes the live objects of a source into `spec.manifests`, and its Secrets into `spec.references`. From there, they take the way of
-//! any edit.
+//! Writes the live objects of a source into `spec.manifests`, and its Secrets into `spec.references`. From there, they are handled like any edit.
 //!
 //! A version is captured once it is ready and has lasted for one period, so a broken or half-applied upgrade stays in the source.
 

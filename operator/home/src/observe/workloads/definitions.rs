@@ -1,4 +1,4 @@
-//! This cluster's definitions of custom kinds, which say whether a kind scales and where it has its replicas. Also the groups of
+//! This cluster's CRDs, which say whether a kind scales and which field has its replica count. This module also has the groups of
 //! jurisdictions from this cluster's settings.
 //!
 //! The definitions are watched without their schemas, which nothing here reads. A workload is read only after they are known,

@@ -17,7 +17,7 @@
 //! in between, because nothing else removes a row. Two conditions follow. The federation must be the same (annotation
 //! `hanse.dev/federation`): a federation founded anew does not have the older generations and treats the objects as
 //! new. The slice must be at least as new as `g`: an older slice proves nothing. An object without the annotation is
-//! new, and so is a copy under another name, or one restored in its home: the annotation `hanse.dev/object` names another.
+//! new, and so is a copy under another name, or an object that was restored in its home: the annotation `hanse.dev/object` names another object.
 //!
 //! A ledger that went on without a majority of its voters (docs/adr/0026) may lack their last decisions. So it proves nothing about
 //! generations that its replica had not reached: an object that carries such a generation is an edit on top of the ledger's version.

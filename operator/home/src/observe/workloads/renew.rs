@@ -1,4 +1,4 @@
-//! Puts a workload again that no user has edited: a referenced object has changed, a key is retired, its Secrets are still in clear,
+//! Proposes a workload again although no user has edited it, because a referenced object has changed, a key is retired, its Secrets are still in clear,
 //! or its main workload has other limits.
 
 use std::{collections::BTreeSet, time::Duration};

@@ -1,4 +1,4 @@
-//! A specification as a user writes it, and as the ledger has it.
+//! Converts a specification between the types of the CRD and the types of the ledger.
 
 use hanse_core::{
     id::Namespace,

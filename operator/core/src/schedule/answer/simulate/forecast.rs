@@ -1,6 +1,6 @@
-//! Whether the members that are left have room after a loss: the loss of each failure domain is simulated on a copy of the state.
+//! Forecasts whether the remaining members have room after a loss. The loss of each failure domain is simulated on a copy of the state.
 //!
-//! Everything that a domain ran needs room at the same moment, so it is not enough to look for room for each workload alone.
+//! All workloads of a lost domain need room at the same moment, so it is not enough to look for room for each workload alone.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},

@@ -1,4 +1,4 @@
-//! How a copy of the state ends once all is settled.
+//! The result of a simulation: its copy of the state when nothing is left to plan.
 
 use std::{collections::BTreeMap, sync::Arc};
 

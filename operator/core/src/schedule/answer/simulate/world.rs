@@ -1,4 +1,4 @@
-//! A copy of the state in which something happens.
+//! A copy of the state with a planner of its own, to which a simulation applies its changes.
 
 use std::collections::BTreeSet;
 

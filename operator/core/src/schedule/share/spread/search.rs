@@ -1,7 +1,6 @@
-//! Which domains to use, where not all of them may be.
+//! Chooses the failure domains of a workload that may not use all domains.
 //!
-//! Placed one replica at a time, a workload that may use one provider starts in the first, even if that has room for a single replica. With
-//! `maxSkew`, the smallest domain that it has entered holds it back. So if replicas are left out, the search tries fewer open domains: the
+//! If replicas are placed one at a time, a workload that may use only one provider starts in the first provider, even if that provider has room for a single replica. With `maxSkew`, the smallest domain that the workload has entered limits its other domains. So if replicas are left out, the search tries fewer open domains: the
 //! domains in use, then the domains with the most room. With `maxSkew` a workload lacks replicas rather than run in a single domain.
 //!
 //! With several rules, the roomiest domains by one rule may be wrong by another. So the last resort is a search through all divisions,

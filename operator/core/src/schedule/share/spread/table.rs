@@ -1,4 +1,4 @@
-//! The arithmetic of the rules about domains: shares of cells, changed one replica at a time.
+//! The arithmetic of the spread rules: a table with the replica count of each combination of domains, changed one replica at a time.
 
 use std::cmp::Reverse;
 

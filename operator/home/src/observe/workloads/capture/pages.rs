@@ -1,4 +1,4 @@
-//! Reads lists within a bound of memory, whatever a namespace has in it.
+//! Reads lists in pages, so that memory stays bounded however large a namespace is.
 
 use std::ops::ControlFlow;
 
