@@ -46,7 +46,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// How long one operator may take to answer, and DNS.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
-/// The process from which those of the kernel descend. Whoever sees it sees the processes of the whole machine.
+/// The parent of all kernel threads. A container that sees this process sees the processes of the whole machine.
 const KERNEL: &str = "kthreadd";
 
 /// The user of the operator's image.
@@ -189,7 +189,7 @@ impl Addresses {
         self.found.lock().values().flatten().copied().collect()
     }
 
-    /// Looks up these names. One that is not found keeps its addresses: DNS may fail while the lease holds.
+    /// Looks up these names. A name that is not found keeps its addresses, because DNS may fail while the lease holds.
     async fn look_up(&self, names: &[String]) {
         let lookups = names.iter().map(|name| self.look_up_one(name));
         let found: anyhow::Result<()> = join_all(lookups).await.into_iter().collect();

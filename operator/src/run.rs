@@ -149,7 +149,7 @@ struct Entered {
     peers: Arc<Peers>,
     keys: Arc<KeyStore>,
     membership: KeptMembership,
-    /// What it shares with the other operators of its member.
+    /// The identity that this operator shares with the other operators of its member.
     shared: Option<SharedIdentity>,
 }
 
@@ -308,7 +308,7 @@ fn elector(
     (elector, role)
 }
 
-/// What the operators of this member share; `None` if it has one.
+/// The identity that the operators of this member share; `None` if the member has only one operator.
 fn shared_identity(settings: &Settings, environment: &Environment) -> Option<SharedIdentity> {
     let client = environment.kubernetes.clone()?;
     let name = settings.shared.clone()?.name;

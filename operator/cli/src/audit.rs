@@ -98,7 +98,7 @@ pub(crate) async fn run(
     streams.answer_line(&answer)
 }
 
-/// What a file can be.
+/// The kinds of file that can be verified.
 enum Kept {
     Backup(Box<Backup>),
     Checkpoint(Box<SignedCheckpoint>),
@@ -136,7 +136,7 @@ fn of_backup(backup: &Backup) -> Result<String, Failure> {
     ))
 }
 
-/// What the operator of this cluster shows, if the signatures under it hold and do not contradict `kept`.
+/// The checkpoint that this cluster's operator shows, if its signatures are valid and it does not contradict `kept`.
 fn of_cluster(
     federation: &Federation,
     names: &BTreeMap<PublicKey, String>,
@@ -244,7 +244,7 @@ mod tests {
         PrivateKey::from_seed(&[number; 32])
     }
 
-    /// What these of three voters signed.
+    /// A checkpoint that `signers`, of three voters, have signed.
     fn signed(index: u64, head: u8, signers: &[u8]) -> SignedCheckpoint {
         let checkpoint = Checkpoint {
             federation: FederationId([7; 16]),

@@ -87,7 +87,7 @@ fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// What is in the file.
+/// Describes the content of a backup file.
 fn describe(head: &Head) -> String {
     let signed = match &head.signed {
         Some(signed) => format!(

@@ -20,7 +20,7 @@ use crate::{
     parsers::duration,
 };
 
-/// What is on its way in one direction at most, in bytes. kube's own limit of 1 KiB makes a hundred thousand pieces of a large ledger.
+/// The buffer size for each direction of the stream, in bytes. kube's own limit of 1 KiB would split a large ledger into a hundred thousand pieces.
 const BUFFER: usize = 1 << 20;
 
 /// The operator pod that mounts the ledger's volume.
@@ -34,7 +34,7 @@ pub(crate) struct Container {
     timeout: Duration,
 }
 
-/// What a program wrote.
+/// The output of a program.
 #[derive(Debug, Default)]
 pub(crate) struct Output {
     pub(crate) answer: Vec<u8>,

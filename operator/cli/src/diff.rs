@@ -77,7 +77,7 @@ struct Group {
     leaves: bool,
     /// The difference of each object that differs, as a unified diff.
     objects: BTreeMap<String, String>,
-    /// What would be refused there, and why.
+    /// The objects that the host would refuse, each with the reason.
     refused: Vec<String>,
 }
 
@@ -147,7 +147,7 @@ async fn workloads(
     Ok(vec![federation::workload(client, &namespace, &name).await?])
 }
 
-/// What its hosts say of a workload.
+/// The results of a workload's dry run in its hosts.
 async fn tried(
     client: Client,
     asking: &Asking,

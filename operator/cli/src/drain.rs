@@ -87,10 +87,10 @@ pub(crate) async fn run(
     }
 }
 
-/// What was seen so far.
+/// The progress of a drain so far.
 #[derive(Debug, Default)]
 struct Wait {
-    /// What is left, a line each.
+    /// One line for each workload that is left.
     left: Vec<String>,
     progress: Progress,
 }

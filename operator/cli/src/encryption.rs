@@ -15,7 +15,7 @@ const MAGIC: &[u8] = b"age-encryption.org/";
 /// A public key: who has the private one can read the file.
 #[derive(Debug, Clone)]
 pub(crate) enum Recipient {
-    /// What `age-keygen` makes unless it is asked for the other kind. Quantum computers may break it one day.
+    /// The default kind of key of `age-keygen`. Quantum computers may break it one day.
     #[expect(deprecated, reason = "most owners have no other key")]
     Classic(x25519::Recipient),
     Hybrid(Box<pq::Recipient>),
@@ -30,7 +30,7 @@ pub(crate) fn recipient(value: &str) -> Result<Recipient, String> {
         .map_err(|_: &str| "must be a public key as age-keygen prints it, such as age1…".to_owned())
 }
 
-/// What only `recipients` can read.
+/// Encrypts `content` so that only `recipients` can read it.
 pub(crate) fn encrypt(content: &[u8], recipients: &[Recipient]) -> Result<Vec<u8>, Failure> {
     let keys = recipients.iter().map(|recipient| match recipient {
         Recipient::Classic(key) => key as &dyn age::Recipient,

@@ -12,7 +12,7 @@ use kube::{
 
 use crate::prose;
 
-/// What was asked of the API server, in the words of RBAC.
+/// A request to the API server, in the terms of RBAC.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Asked {
     /// Such as `list`.
@@ -160,7 +160,7 @@ impl Asked {
         self
     }
 
-    /// What the API server's refusal means for the person who asked.
+    /// Translates the API server's error into a failure for the user.
     pub(crate) fn failed(self, error: kube::Error) -> Failure {
         match error {
             kube::Error::Api(status) => self.refused(&status),
@@ -275,7 +275,7 @@ impl Failure {
         }
     }
 
-    /// What to do about it.
+    /// The remedy for this failure.
     pub(crate) fn hint(&self) -> Option<String> {
         let hint = match self {
             Self::FindCluster { .. } | Self::ReadKubeconfig { .. } | Self::BuildClient { .. } => {

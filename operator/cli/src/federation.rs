@@ -202,7 +202,7 @@ where
     }
 }
 
-/// Deletes an object. One that is gone already is as good as deleted.
+/// Deletes an object. An object that is already gone counts as deleted.
 pub(crate) async fn delete<K>(api: &Api<K>, name: &str, asked: Asked) -> Result<(), Failure>
 where
     K: Clone + DeserializeOwned + Debug,

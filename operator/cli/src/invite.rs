@@ -125,7 +125,7 @@ fn request(
     }
 }
 
-/// What the operator has answered, once it has.
+/// The operator's answer, or `None` until it has answered.
 fn answer(secret: Option<&Secret>) -> Option<Result<String, Failure>> {
     let refused = |reason: &str| {
         Some(Err(Failure::Refused {

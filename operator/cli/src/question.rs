@@ -86,7 +86,7 @@ pub(crate) fn other_answer() -> Failure {
     }
 }
 
-/// The answer of the leader. One that refuses is a failure.
+/// Asks the leader, and returns its answer. A refusal is a failure.
 pub(crate) async fn ask(
     client: Client,
     asking: &Asking,
@@ -225,7 +225,7 @@ fn silent(asking: &Asking) -> Failure {
     }
 }
 
-/// What the operator has answered, once it has.
+/// The operator's answer, or `None` until it has answered.
 fn read(map: Option<&ConfigMap>) -> Option<Result<Answer, Failure>> {
     let Some(map) = map else {
         return Some(Err(deleted()));

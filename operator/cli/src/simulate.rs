@@ -83,7 +83,7 @@ fn loss(value: &str) -> Result<Losses, String> {
     names.collect::<Result<_, _>>().map(Losses)
 }
 
-/// Asks and writes the answer. What would fail is a failure of the command, too.
+/// Asks for the simulation, and prints the answer. If a workload would fail, the command fails too.
 pub(crate) async fn run(
     client: Client,
     simulate: &Simulate,
@@ -231,7 +231,7 @@ fn missing(difference: &Difference) -> Cell {
     }
 }
 
-/// What an hour of it costs, and how that changes.
+/// The price of an hour of the workload, and the change of that price.
 fn price(difference: &Difference) -> Cell {
     let (before, then) = difference.price;
     if before == then {

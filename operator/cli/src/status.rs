@@ -133,7 +133,7 @@ fn print(report: &Report, format: Format, streams: &mut Streams<'_>) -> Result<(
     }
 }
 
-/// What the report is made from.
+/// The objects from which the report is computed.
 struct Objects {
     federation: Federation,
     members: Vec<Member>,

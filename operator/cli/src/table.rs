@@ -10,7 +10,7 @@ pub(crate) enum Paint {
     Ansi,
 }
 
-/// What a piece of text says about its subject; decides the colour.
+/// The judgement that a piece of text expresses, which decides its colour.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Mood {
     #[default]

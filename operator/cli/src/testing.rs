@@ -166,7 +166,7 @@ pub(crate) fn exclusion(member: &str, reason: &str, message: &str) -> Exclusion 
     }
 }
 
-/// What the scripted API server answers.
+/// A response of the scripted API server.
 pub(crate) enum Reply {
     Json(Value),
     Status(u16, &'static str),

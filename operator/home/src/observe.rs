@@ -73,7 +73,7 @@ pub type Faults = Problems<WorkloadKey>;
 /// a full table, may go away.
 const PROPOSE_AGAIN: Duration = Duration::from_mins(1);
 
-/// What is known of all observed objects: their problems, and what the ledger has of them.
+/// The findings about all observed objects: their problems, and their state in the ledger.
 #[derive(Debug, Clone, Default)]
 pub struct AllProblems {
     /// Problems of workloads.
@@ -90,12 +90,12 @@ pub struct AllProblems {
     pub members: Problems<MemberName>,
 }
 
-/// What the settings and the build say of this member.
+/// The facts about this member that come from the settings and the build.
 #[derive(Debug, Clone, Copy)]
 pub struct Given<'a> {
     /// They describe it if its own `Member` object does not exist yet.
     pub first: &'a Attributes,
-    /// What its users may write as a domicile besides.
+    /// The groups of jurisdictions that users of this cluster may also write as a domicile.
     pub groups: &'a Groups,
     /// `placement.owners` of a workload that has none.
     pub default_owners: Option<&'a BTreeSet<OwnerName>>,
@@ -103,7 +103,7 @@ pub struct Given<'a> {
     pub level: Level,
     /// How many bytes of memory this operator may use; 0 if that is not known.
     pub memory: u64,
-    /// What this member knows of others.
+    /// This member's stored knowledge of the other members.
     pub membership: &'a KeptMembership,
     /// Its connections to other members.
     pub peers: &'a Peers,

@@ -42,7 +42,7 @@ pub struct Authors {
 }
 
 impl Authors {
-    /// Those in `membership`. Who is new is asked for through `uplink`.
+    /// Starts with the authors in `membership`. The proof for a new author is requested through `uplink`.
     #[must_use]
     pub fn new(membership: KeptMembership, uplink: Uplink) -> Self {
         Self {

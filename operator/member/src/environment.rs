@@ -99,7 +99,7 @@ pub fn http_builder() -> reqwest::ClientBuilder {
     reqwest::Client::builder()
 }
 
-/// What sets builds of the operator apart in a federation.
+/// The properties in which builds of the operator differ within a federation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Build {
     /// The newest level that it knows.

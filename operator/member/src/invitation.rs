@@ -22,7 +22,7 @@ const PREFIX: &str = "hanse1.";
 /// The longest token that is read: seven voters with the longest addresses make about 4 KiB.
 const MAX_TOKEN_BYTES: usize = 16 * 1024;
 
-/// What a newcomer needs to join.
+/// The data that a new member needs to join.
 #[derive(Debug, Clone)]
 pub struct Invitation {
     /// The federation to join.

@@ -291,7 +291,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// What the operators of one member share.
+/// The objects that the operators of one member share.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shared {
     /// The name of the Secret and of the Lease.
@@ -316,7 +316,7 @@ pub struct Settings {
     /// The cluster whose key this one may use.
     pub replaces_cluster: Option<String>,
     pub attributes: Attributes,
-    /// What users of this cluster may write as a domicile besides.
+    /// The groups of jurisdictions that users of this cluster may also write as a domicile.
     pub groups: Groups,
     pub capacity: CapacityPolicy,
     /// The resources that the new nodes of an elastic cluster can have; empty for all resources.
@@ -327,7 +327,7 @@ pub struct Settings {
     pub prometheus_url: Option<reqwest::Url>,
     /// How many bytes of memory this operator may use; 0 if that is not known.
     pub memory: u64,
-    /// What pods get a fence of; `None` if this host makes none.
+    /// The image of the fences; `None` if this host adds no fences.
     pub fence: Option<FenceImage>,
     /// Whether the cluster's admission gives each pod its user.
     pub assigns_users: bool,

@@ -42,7 +42,7 @@ pub mod store;
 pub mod turns;
 pub mod watching;
 
-/// What a client gets of a body, piece by piece.
+/// The body of a response, as a stream of frames.
 type Pieces = StreamBody<stream::BoxStream<'static, Result<Frame<Bytes>, Broken>>>;
 
 /// A connection that broke.
@@ -122,7 +122,7 @@ impl ApiServer {
         kube::Client::new(service, "default")
     }
 
-    /// What was seen of two operators that acted at once.
+    /// The evidence that two operators have acted at once, if they have.
     #[must_use]
     pub fn contested(&self) -> Option<String> {
         self.turns.lock().broken.clone()
@@ -181,7 +181,7 @@ impl ApiServer {
         }
     }
 
-    /// What happens to one request in a hundred: it is not carried out, and may be asked again.
+    /// Fails one request in a hundred. That request is not carried out, and may be retried.
     fn mishap(&self, request: &Request) -> Option<Refusal> {
         let refusals = [
             Refusal::new(500, "InternalError", "etcdserver: request timed out"),
@@ -189,7 +189,7 @@ impl ApiServer {
             Refusal::new(429, "TooManyRequests", "too many requests"),
             Refusal::new(409, "Conflict", "the object has been modified"),
         ];
-        // What only reads never conflicts.
+        // A read never conflicts.
         let which = if request.reads() { 3 } else { 4 };
         self.random
             .chance(1)

@@ -118,7 +118,7 @@ fn domicile(random: &Seeded) -> Option<&'static str> {
 }
 
 fn manifest(name: &str, random: &Seeded) -> Value {
-    // What tells one edit from the next.
+    // The marker makes each edit differ from the last edit.
     let marker = random.between(0, u64::MAX).to_string();
     let pod = json!({"terminationGracePeriodSeconds": GRACE_MS / 1_000});
     json!({
@@ -205,13 +205,13 @@ pub async fn recover(member: &SimulatedMember) {
     loop {
         sleep(Duration::from_secs(1)).await;
         if let Some(heir) = member.scene.with(|seen| seen.heir.clone()) {
-            // Whatever is refused is tried again.
+            // A refused request is tried again.
             let _ = kubectl.recover(&heir).await;
         }
     }
 }
 
-/// What the owner of a member writes into its API server.
+/// The client with which the owner of a member writes into its API server.
 struct Kubectl {
     client: Client,
     member: String,

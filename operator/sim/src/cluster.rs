@@ -36,7 +36,7 @@ const KUBELETS_WAIT: Duration = Duration::from_secs(6);
 /// The pods of one Deployment.
 #[derive(Debug, Clone, Default)]
 struct Pods {
-    /// Whose they are.
+    /// The workload to which the pods belong.
     workload: Option<WorkloadKey>,
     /// How many run, those included that are to end.
     running: u32,
@@ -76,7 +76,7 @@ impl Cluster {
         }
     }
 
-    /// What was seen of two operators that acted on it at once.
+    /// The evidence that two operators have acted on this cluster at once, if they have.
     #[must_use]
     pub fn contested(&self) -> Option<String> {
         self.api.contested()
@@ -178,7 +178,7 @@ impl Cluster {
         })
     }
 
-    /// All its machines are off. What the API server has stored is there when they are on again.
+    /// Switches all machines of the cluster off. The objects in the API server outlast that.
     pub fn lose_power(&mut self) {
         self.pods.clear();
         self.idle_until = Duration::MAX;
@@ -309,7 +309,7 @@ impl Pods {
     }
 }
 
-/// What is there before the operator is.
+/// Creates the objects that exist before the operator is installed.
 fn fill(store: &mut Store) {
     let id = |kind: usize, name: &str| Id {
         kind,

@@ -17,7 +17,7 @@ use redb::{Builder, Database, DatabaseError, StorageBackend};
 
 use crate::seeded::Seeded;
 
-/// What a disk writes whole or not at all.
+/// The number of bytes that a disk writes atomically.
 const SECTOR: usize = 512;
 
 /// The disk of one member.
@@ -38,7 +38,7 @@ struct Files {
     syncs: u32,
     databases: BTreeMap<PathBuf, File>,
     notes: BTreeMap<PathBuf, Vec<u8>>,
-    /// What its databases held when it was copied.
+    /// The content of the databases at the time when the disk was copied.
     copy: BTreeMap<PathBuf, Vec<u8>>,
     random: Seeded,
 }

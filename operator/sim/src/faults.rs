@@ -7,7 +7,7 @@ use crate::{api::Service, seeded::Seeded};
 /// Something that happens to the machines or the network.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
-    /// A process is killed, and started again a second later. What it wrote is in the machine's memory, and its cluster runs on.
+    /// A process is killed, and started again a second later. Its writes stay in the machine's page cache, and its cluster runs on.
     Kill(String),
     /// A process is stopped, and its cluster runs on.
     Stop(String),
@@ -36,13 +36,13 @@ pub enum Fault {
     Reconnect,
     /// Nothing that the first sends reaches the second.
     Block(String, String),
-    /// What it sends arrives again.
+    /// The first machine's packets reach the second machine again.
     Unblock(String, String),
-    /// What is sent between two arrives only after [`Release`](Self::Release).
+    /// The packets between two machines arrive only after [`Release`](Self::Release).
     Hold(String, String),
-    /// What was held arrives.
+    /// The held packets arrive.
     Release(String, String),
-    /// What is sent between two takes up to so many milliseconds from now on.
+    /// From now on, the packets between two machines take up to this many milliseconds.
     Slow(String, String, u64),
     /// Nothing can be written to its disk: it is full, or read-only.
     FillDisk(String),

@@ -16,7 +16,7 @@ use hanse_core::{
 pub struct Asked {
     /// The member whose operator was asked.
     pub member: String,
-    /// What for.
+    /// The command that the client has sent.
     pub command: Command,
     /// When.
     pub asked: Duration,

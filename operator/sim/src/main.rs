@@ -190,7 +190,7 @@ fn run_here(arguments: &Arguments, seed: u64) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// What came of all of them.
+/// The results of all simulations.
 #[derive(Default)]
 struct Counted {
     passed: u64,

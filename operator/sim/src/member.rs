@@ -74,7 +74,7 @@ pub struct SimulatedMember {
     pub shared: Option<&'static str>,
     /// Its owner.
     pub owner: String,
-    /// What its owner writes about it.
+    /// The owner's description of the member.
     pub attributes: Attributes,
     /// Whether it founds the federation.
     pub founds: bool,
@@ -99,19 +99,19 @@ pub struct SimulatedMember {
     pub is_outdated: bool,
     /// The level that the older build knows.
     pub old_level: Level,
-    /// What its keys are made of.
+    /// The source of the member's keys.
     pub keys: Seeded,
     /// In which order its tasks run.
     pub tasks: Seeded,
-    /// What its owner asks, and when.
+    /// The source of the owner's commands and of their times.
     pub requests: Seeded,
-    /// What its owner writes into its API server, and when.
+    /// The source of the owner's writes to the API server and of their times.
     pub orders: Seeded,
     /// How long its cluster takes.
     pub delays: Seeded,
     /// The API server of its cluster.
     pub api: ApiServer,
-    /// What the simulation sees.
+    /// The observations of the simulation.
     pub scene: Scene,
 }
 
@@ -151,7 +151,7 @@ impl SimulatedMember {
         }
     }
 
-    /// What an owner does once: describes the member, lets others run there, invites.
+    /// The first steps of an owner: describing the member, granting hosting, and inviting other members.
     pub(crate) async fn settle_in(&self, uplink: &Uplink, own: &Peer) -> anyhow::Result<()> {
         let invited = self.scene.with(|seen| seen.invitations.clone());
         for (name, owner) in &self.invites {

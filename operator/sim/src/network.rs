@@ -39,12 +39,12 @@ const BACKLOG: usize = 128;
 
 type Job = BoxFuture<'static, ()>;
 
-/// What connects a machine to the network, whatever runs there. Clones are the same one.
+/// The connection of a machine to the network, which outlasts its processes. Clones share that connection.
 #[derive(Clone, Default)]
 pub struct NetworkCard(Arc<Mutex<Option<mpsc::UnboundedSender<Job>>>>);
 
 impl NetworkCard {
-    /// What turmoil runs for the machine from power on to power off.
+    /// The future that turmoil runs for the machine from power on to power off.
     pub fn software(&self) -> impl Future<Output = turmoil::Result> + use<> {
         let (jobs, mut wanted) = mpsc::unbounded_channel::<Job>();
         *self.0.lock() = Some(jobs);
@@ -68,7 +68,7 @@ impl NetworkCard {
                 done = work => done,
                 () = answer.closed() => return,
             };
-            // Whoever asked may have stopped waiting just now.
+            // The caller may have stopped waiting just now.
             let _ = answer.send(done);
         };
         let jobs = self.0.lock().clone();
@@ -193,11 +193,10 @@ async fn carry(
     }
 }
 
-/// The end of a connection that its process has. What is written at once arrives at once, however long it is: TLS does not make all messages
-/// equally long each time.
+/// A process's end of a connection. The bytes of one write arrive together, however many they are, because the lengths of TLS messages vary from run to run.
 struct Pipe {
     received: mpsc::UnboundedReceiver<Bytes>,
-    /// What was received and not read yet.
+    /// The bytes that were received and not read yet.
     rest: Bytes,
     /// There until this side has ended.
     to_network: Option<mpsc::UnboundedSender<Bytes>>,

@@ -15,7 +15,7 @@ use tracing::info_span;
 
 use crate::{seeded::Seeded, world::elapsed};
 
-/// The clock of a machine, by which its processes measure time. What it shows does not depend on what runs there.
+/// The clock by which the processes of a machine measure time. Its reading does not depend on these processes.
 #[derive(Debug, Clone, Copy)]
 pub struct MachineClock {
     per_mille: u64,
@@ -31,7 +31,7 @@ impl MachineClock {
         }
     }
 
-    /// What it shows now, in whole milliseconds, as timers count.
+    /// The present time, in whole milliseconds, as timers count.
     #[must_use]
     pub fn now(self) -> Duration {
         let millis = elapsed().as_millis() * u128::from(self.per_mille) / 1_000;
@@ -45,7 +45,7 @@ pub struct Process {
     runtime: Runtime,
     tasks: LocalSet,
     clock: MachineClock,
-    /// What the clock showed when it ran last.
+    /// The clock's time when the process ran last.
     ran_until: Duration,
     /// How often it was stopped, less how often it was to go on.
     stops: u32,

@@ -12,7 +12,7 @@ use hanse_core::{
 
 use crate::{databases::Databases, faults::Machines, scene::Scene};
 
-/// What is missing until all `members` are in and as many vote as may.
+/// The reason for which the federation is incomplete: `None` once all `members` have joined and as many as possible vote.
 #[must_use]
 pub fn not_grown(scene: &Scene, members: &[Machines]) -> Option<String> {
     let states = scene.states();
@@ -33,7 +33,7 @@ pub fn not_synchronous(scene: &Scene, _: &[Machines]) -> Option<String> {
     (!has_writes).then(|| "no database has acknowledged a write".to_owned())
 }
 
-/// What is missing until every member has what the ledger has, and the ledger has nothing left to do.
+/// The reason for which the federation is not at rest: `None` once every member agrees with the ledger, and the ledger has nothing left to do.
 #[must_use]
 pub fn not_at_rest(scene: &Scene, members: &[Machines]) -> Option<String> {
     let states = scene.states();
@@ -113,7 +113,7 @@ fn differs(scene: &Scene, name: &str, newest: &State) -> Option<String> {
         for (key, count) in clusters.flat_map(|(_, cluster)| cluster.running()) {
             *ready.entry(key).or_default() += u64::from(count);
         }
-        // What a cluster that is gone still has to remove is no longer shown, unless its owner deleted the object itself.
+        // The pending removals of a cluster that is gone are no longer shown, unless the owner has deleted the object itself.
         let stays = |key: &WorkloadKey| slice.workloads.get(key).is_none_or(|row| !row.removed);
         let owned = slice.workloads.keys().filter(|key| stays(key));
         let owned = owned.map(|key| (key.clone(), ready.get(key).copied().unwrap_or_default()));

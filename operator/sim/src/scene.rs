@@ -30,7 +30,7 @@ pub struct Running {
     pub ledger: watch::Receiver<Option<Ledger>>,
 }
 
-/// What is shared by the hosts of one simulation and the loop that runs them. One thread uses it.
+/// The state that the hosts of one simulation share with the loop that runs them. Only one thread uses it.
 #[derive(Clone, Default)]
 pub struct Scene(Arc<Mutex<Seen>>);
 
@@ -45,7 +45,7 @@ pub struct Seen {
     pub ended: Vec<(String, String)>,
     /// The clusters, by member.
     pub clusters: BTreeMap<String, Cluster>,
-    /// What clients asked and were answered.
+    /// The clients' commands and their answers.
     pub history: History,
     /// Whether clients ask for nothing more.
     pub calm: bool,
@@ -174,7 +174,7 @@ impl Scene {
         })
     }
 
-    /// What each running replica has applied.
+    /// The state of each running replica.
     #[must_use]
     pub fn states(&self) -> BTreeMap<String, Arc<State>> {
         self.with(|seen| {

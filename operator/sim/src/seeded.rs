@@ -6,8 +6,7 @@ use hanse_operator::environment::Entropy;
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 
-/// A generator that belongs to one purpose of one simulation. What one purpose draws does not change what another does, so
-/// that a change of the clients leaves the faults as they were.
+/// A random generator for one purpose in one simulation. The draws for one purpose do not change the draws for another purpose, so a change of the clients leaves the faults as they were.
 #[derive(Clone)]
 pub struct Seeded(Arc<Mutex<SmallRng>>);
 

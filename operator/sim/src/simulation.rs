@@ -53,7 +53,7 @@ const STEP: Duration = Duration::from_millis(4);
 /// The step of a simulation with data, whose races last seconds. It leaves time for more seeds.
 const DATA_STEP: Duration = Duration::from_millis(20);
 
-/// What came of a simulation in which nothing went wrong.
+/// The result of a simulation that has passed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// How long it was in simulated time.
@@ -72,7 +72,7 @@ pub struct Report {
     pub trace: u64,
 }
 
-/// What went wrong.
+/// The failure of a simulation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("seed {seed}, after {at:?}: {what}")]
 pub struct Failure {
@@ -80,7 +80,7 @@ pub struct Failure {
     pub seed: u64,
     /// The simulated time.
     pub at: Duration,
-    /// What was seen.
+    /// The observation that broke an invariant.
     pub what: String,
 }
 
@@ -178,13 +178,13 @@ struct Simulation<'a> {
     oracle: Oracle,
     /// By machine.
     operators: BTreeMap<String, SimulatedMember>,
-    /// Those that run, by machine.
+    /// The running processes, by machine.
     processes: BTreeMap<String, Process>,
     /// In which order they run in each step.
     order: Seeded,
     members: Vec<Machines>,
     faults: Seeded,
-    /// What owners decide.
+    /// The source of the owners' decisions.
     owners: Seeded,
     /// The machines that are off, each with when it is switched on by itself.
     off: BTreeMap<String, Option<Duration>>,
@@ -406,7 +406,7 @@ impl Simulation<'_> {
         self.start_again()
     }
 
-    /// What ended by itself is started again, as a kubelet does. Nobody may end because it was not admitted: all are invited.
+    /// Restarts each process that has ended by itself, as a kubelet does. No process may end because it was not admitted, since all members are invited.
     fn start_again(&mut self) -> Result<(), String> {
         let now = self.sim.elapsed();
         let unwanted = self.scene.with(|seen| seen.unwanted.clone());

@@ -53,7 +53,7 @@ impl Request {
     }
 }
 
-/// What follows from a request.
+/// The action that a request leads to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Course {
     /// This member follows the ledger that another went on with.
@@ -145,7 +145,7 @@ async fn withdraw(federations: &Api<Federation>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What a request is judged by.
+/// The facts by which a request is judged.
 struct Seen<'a> {
     membership: &'a Membership,
     own: PublicKey,
@@ -158,7 +158,7 @@ struct Seen<'a> {
     is_quorate: bool,
 }
 
-/// What follows from `request`; `None` if it was carried out, or cannot be yet.
+/// The action that `request` leads to; `None` if the request was carried out, or cannot be carried out yet.
 fn course(request: Option<Request>, seen: &Seen<'_>) -> Option<Course> {
     let follows = seen.membership.succession.map_or(0, |it| it.index);
     // Another operator of this member has carried it out, and the request may be gone.

@@ -167,7 +167,7 @@ fn bytes(texts: impl Iterator<Item = (String, String)>) -> BTreeMap<String, Byte
     bytes.collect()
 }
 
-/// What the Secret holds; `None` without a key.
+/// The identity in the Secret; `None` if the Secret has no key.
 fn copy_of(secret: &Secret) -> Option<IdentityCopy> {
     let text = |key| {
         let bytes = secret.data.as_ref()?.get(key)?;

@@ -51,9 +51,7 @@ use super::{
 };
 use crate::peer::network::{BoxedStream, Listener};
 
-/// Connections served at once. A kubelet and two Prometheus servers need three, and each pod with a fence one. For one more the oldest is
-/// closed: an answer takes milliseconds, so that one waits for its caller. Whoever reaches the port could keep the kubelet out otherwise,
-/// which would restart the operator.
+/// The number of connections that are served at once. A kubelet and two Prometheus servers need three, and each pod with a fence needs one. A further connection closes the oldest connection, which must be idle because an answer takes milliseconds. Otherwise any caller could keep the kubelet out, and the kubelet would restart the operator.
 const MAX_CONNECTIONS: usize = 128;
 
 /// How long a connection may stay open: a scrape takes milliseconds, and the default timeout of Prometheus is 10 s.
@@ -177,7 +175,7 @@ async fn metrics(State(admin): State<Admin>) -> Response {
 /// A listener with a limit of simultaneous connections.
 struct Bounded {
     listener: Box<dyn Listener>,
-    /// What closes each connection, the oldest first. That of one that has ended is cancelled.
+    /// The tokens that close the connections, the oldest first. The token of a connection that has ended is cancelled.
     open: VecDeque<CancellationToken>,
 }
 

@@ -158,7 +158,7 @@ fn placing(key: &WorkloadKey, old: Option<&OwnedWorkload>, new: &OwnedWorkload) 
     })
 }
 
-/// What single hosts report and did not before.
+/// The Events about new reports of single hosts.
 fn of_hosts(key: &WorkloadKey, old: Option<&OwnedWorkload>, new: &OwnedWorkload) -> Vec<News> {
     let of = |member: &MemberName, reason, is_warning, what: &str| News {
         workload: key.clone(),
@@ -196,7 +196,7 @@ fn phase_of(host: Option<&HostStanding>) -> Option<PlacementPhase> {
     Some(report.phase)
 }
 
-/// What it waits for and did not before.
+/// The Events about new causes of the workload's waits.
 fn held_up(key: &WorkloadKey, old: Option<&OwnedWorkload>, new: &OwnedWorkload) -> Vec<News> {
     let of = |member: Option<&MemberName>, note: String| News {
         workload: key.clone(),
@@ -226,7 +226,7 @@ fn held_up(key: &WorkloadKey, old: Option<&OwnedWorkload>, new: &OwnedWorkload) 
     news
 }
 
-/// What a removal waits for, if that does not go by itself.
+/// The cause of a removal's wait, if that wait does not end by itself.
 fn hangs(host: &HostStanding) -> Option<&str> {
     let report = host.report.as_ref().filter(|_| host.removing)?;
     let hangs = report.phase == PlacementPhase::Removing && report.has_cause(Cause::Finalizer);

@@ -182,7 +182,7 @@ async fn look(cluster: &Cluster, uplink: &Uplink, calls: &Queue<Call>, events: &
     }
 }
 
-/// What waits to be sent, at most [`QUEUE`].
+/// The notifications that wait to be sent, at most [`QUEUE`].
 struct Queue<T> {
     what: &'static str,
     waiting: Mutex<VecDeque<T>>,

@@ -25,7 +25,7 @@ const READ_WITHIN: Duration = Duration::from_millis(800);
 const NO_PLACE: &str = "this workload has no place in this member";
 const NO_LEASE: &str = "this operator does not hold the lease of its member";
 
-/// What an answer needs. Every operator of the member can give one: each holds the member's lease.
+/// The state from which a fence is answered. Every operator of the member can answer, because each operator holds the member's lease.
 #[derive(Clone)]
 pub struct Passes {
     key: PrivateKey,

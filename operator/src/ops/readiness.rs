@@ -25,7 +25,7 @@ const API_PATIENCE: Duration = Duration::from_secs(3);
 /// Whether the operator is ready.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Readiness {
-    /// What it waits for, one phrase each. Empty if it is ready.
+    /// One phrase for each unmet condition of readiness. It is empty if the operator is ready.
     pub waiting_for: Vec<String>,
 }
 

@@ -72,7 +72,7 @@ async fn in_turns(
             Box::pin(live(&turn, client.clone(), metrics.clone())),
             ending
         );
-        // What this operator knew of the cluster is no news any more.
+        // This operator's knowledge of the cluster is outdated from now on.
         member.uplink.report(Reports::default());
         member.uplink.report_capacity(OwnCapacity::NotMeasured);
     }

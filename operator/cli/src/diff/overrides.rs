@@ -16,7 +16,7 @@ use serde_json::Value;
 /// The objects of a workload, each by its kind and name.
 type Objects = BTreeMap<String, Value>;
 
-/// What the overrides change, in the same form as the hosts' answers about an edit.
+/// The changes that the overrides make, in the same form as the hosts' answers about an edit.
 pub(super) fn tried(members: &[Member], spec: &FederatedWorkloadSpec) -> Vec<Alike> {
     let tried = members.iter().filter_map(|member| {
         let changes = changes(member, spec).unwrap_or_else(Tried::refused);

@@ -43,7 +43,7 @@ pub(super) struct FederationRow {
     pub(super) quorum: Option<Quorum>,
     pub(super) leader: Option<String>,
     pub(super) voters: BTreeSet<String>,
-    /// Those of them that do not vote now.
+    /// The voters that do not vote now.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) silent_voters: BTreeSet<String>,
     /// The owner and the provider that hold most votes, so that the loss of either ends the quorum.
@@ -62,7 +62,7 @@ pub(super) struct FederationRow {
     /// When the operator of this cluster last reported, if that is long ago.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) silent_since: Option<Time>,
-    /// What follows from it if this member was revoked.
+    /// The consequence of this member's revocation, if it was revoked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) revoked: Option<String>,
     /// How this member is told something else than most voters signed.
@@ -130,7 +130,7 @@ impl FederationRow {
         }
     }
 
-    /// What is wrong with the federation itself. `lost` are the members that are named as lost anyway.
+    /// The findings about the federation itself. The members in `lost` have findings of their own.
     pub(super) fn findings(&self, lost: &[LostMember]) -> Vec<Finding> {
         if let Some(why) = &self.revoked {
             return vec![Finding {

@@ -65,7 +65,7 @@ pub(crate) struct WorkloadRow {
     /// Whether a failover would keep the data of its claims; absent without claims.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) protected: Option<bool>,
-    /// What "never two copies" rests on; absent where it is not promised.
+    /// The mechanism that prevents two running copies; absent for a workload without that guarantee.
     pub(super) fencing: Option<Fencing>,
     pub(super) epoch: Option<i64>,
     pub(super) healthy: bool,

@@ -18,11 +18,11 @@ use crate::{
 /// Between the starts of two polls. A poll is three lists that the API server answers from its cache.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the polls have found so far.
+/// The results of the polls so far.
 #[derive(Debug, Default)]
 pub(super) struct Wait {
     last: Option<Report>,
-    /// What the last report lacks.
+    /// The reasons for which the last report is not ready.
     pending: Vec<String>,
     failed_polls: usize,
     /// Why the last of the failed polls failed.
@@ -95,7 +95,7 @@ impl Wait {
     }
 }
 
-/// What is missing until everything that was asked for is ready. Findings that are only `AtRisk` are not.
+/// The reasons for which the requested objects are not ready yet. A finding that is only `AtRisk` is no such reason.
 fn pending(report: &Report) -> Vec<String> {
     let failing = report
         .findings

@@ -7,7 +7,7 @@ use crate::{
     workload::{SERVER_ANNOTATIONS, SERVER_SET, is_in_every_namespace},
 };
 
-/// What is set by an API server or a controller for one object in one cluster, by version and kind.
+/// The fields that an API server or a controller sets for one object in one cluster, by version and kind.
 const SET: [(&str, &str, &[&str]); 6] = [
     ("v1", "Service", &["/spec/healthCheckNodePort"]),
     ("v1", "PersistentVolumeClaim", &["/spec/volumeName"]),
@@ -21,7 +21,7 @@ const SET: [(&str, &str, &[&str]); 6] = [
     ("v1", "Namespace", &["/spec"]),
 ];
 
-/// Labels and annotations of the same origin. One that ends with a slash stands for all that begin with it.
+/// The labels and annotations that an API server or a controller sets. An entry that ends with a slash stands for all keys with that prefix.
 const MARKS: [&str; 6] = [
     "batch.kubernetes.io/controller-uid",
     "batch.kubernetes.io/job-name",
@@ -31,7 +31,7 @@ const MARKS: [&str; 6] = [
     "topology.kubernetes.io/",
 ];
 
-/// How tools find again what they applied. One that finds it on what Hanse applies deletes that, because its files no longer have it.
+/// The keys by which deployment tools track their objects. A tool that finds its key on an object of Hanse prunes that object, because the tool's files lack it.
 const TOOLS: [&str; 5] = [
     "argocd.argoproj.io/instance",
     "argocd.argoproj.io/tracking-id",
@@ -309,7 +309,7 @@ mod tests {
 
     use super::*;
 
-    /// What is left of an object that a cluster has had.
+    /// The part of a live object that an export keeps.
     fn exported(mut object: Value) -> Value {
         object["metadata"]["uid"] = json!("1-2");
         leave_out(&mut object);

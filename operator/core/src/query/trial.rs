@@ -207,7 +207,7 @@ mod tests {
         PrivateKey::from_seed(&[seed; 32])
     }
 
-    /// What each member is asked if `signer` asks for `command` as `acme-1`, or why nobody is.
+    /// The request that each member gets if `signer` asks for `command` as `acme-1`, or the reason for which no member is asked.
     fn asked(signer: u8, command: &Command) -> String {
         let mut state = State {
             federation: Some(FEDERATION),

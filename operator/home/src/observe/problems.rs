@@ -22,7 +22,7 @@ pub type Problems<K> = Notes<K, Problem>;
 /// The `metadata.generation` of each workload's object that the ledger has.
 pub type Accepted<K> = Notes<K, i64>;
 
-/// What is known of the objects of one kind. Bounded by the number of objects.
+/// A note about each object of one kind. The number of objects bounds its size.
 #[derive(Debug)]
 pub struct Notes<K: Ord, V>(Arc<watch::Sender<OrdMap<K, V>>>);
 
@@ -39,7 +39,7 @@ impl<K: Ord, V> Default for Notes<K, V> {
 }
 
 impl<K: Ord + Clone, V: PartialEq + Clone> Notes<K, V> {
-    /// What is known of `key`.
+    /// The note about `key`.
     #[doc(hidden)]
     pub fn of(&self, key: &K) -> Option<V> {
         self.0.borrow().get(key).cloned()

@@ -10,7 +10,7 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
 use super::number::count;
 
-/// What to do when a leader does not tell what most voters signed.
+/// The advice for a member whose leader contradicts the checkpoint that most voters have signed.
 const ASK: &str = "everything keeps running; compare `kubectl hanse audit verify` in other clusters, and ask the owner of the leader";
 
 /// The newest checkpoint, with its signers by name.

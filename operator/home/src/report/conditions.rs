@@ -99,7 +99,7 @@ pub(super) struct Facts<'a> {
     pub(super) owned: &'a OwnedWorkload,
     /// The largest kind of failure domain whose loss it survives.
     pub(super) survives: Option<FailureDomain>,
-    /// What stops it from surviving more.
+    /// The reason for which the workload does not survive more losses.
     pub(super) gap: Option<&'a Gap>,
     /// Whether the leader has looked for room after every loss.
     pub(super) drilled: bool,
@@ -357,7 +357,7 @@ fn placement(facts: &Facts<'_>, nowhere: bool, at: &str) -> Finding {
     }
 }
 
-/// Whether it is only where the law and the hosts' owners allow it. What runs stays where it is if no other member may host it.
+/// Whether the workload runs only where the law and the hosts' owners allow it. Running replicas stay where they are if no other member may host them.
 fn compliance(strays: &[(&str, &'static str, String)]) -> Finding {
     let said = strays.iter();
     let said = said.map(|(member, _, message)| format!("{member}: {message}"));

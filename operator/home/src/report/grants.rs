@@ -73,7 +73,7 @@ impl Guests {
         self.uses.get_mut(policy)?.get_mut(name)
     }
 
-    /// Those under the grants of a policy.
+    /// Returns the workloads that run under each grant of `policy`.
     pub(super) fn under(&self, policy: &str) -> Option<&Uses> {
         self.uses.get(policy)
     }

@@ -52,7 +52,7 @@ pub(super) struct Question<'a> {
     pub(super) quorate: bool,
     /// Whether every voter that answers says that this member was revoked.
     pub(super) revoked: bool,
-    /// What this member sees of its own placement while no quorum answers: newer than what the slice says.
+    /// This member's own report about its placement. While no quorum answers, that report is newer than the slice.
     pub(super) seen_here: Option<(&'a MemberName, &'a PlacementReport)>,
 }
 
@@ -163,7 +163,7 @@ pub(super) fn status(
         set_condition(&mut status.conditions, condition);
     }
     if status.placements.len() > MOST_PLACEMENTS {
-        // Those that are worth a look first.
+        // The placements that are not ready come first.
         let placements = &mut status.placements;
         placements.sort_by_key(|placement| placement.state == PlacementState::Ready);
         placements.truncate(MOST_PLACEMENTS);
@@ -251,10 +251,10 @@ fn placed(placements: &[PlacementStatus]) -> impl Iterator<Item = &PlacementStat
     placements.iter().filter(placed)
 }
 
-/// What is said of a placement whose member's API server answers nothing.
+/// The message of a placement whose member's API server does not respond.
 const UNKNOWN: &str = "the member's API server does not respond: the workload keeps running, and its state is unknown";
 
-/// What is said of a placement in a drained member as long as it is there.
+/// The message of a placement that is still in a drained member.
 const DRAINED: &str = "the member is being drained: the workload leaves once it is ready elsewhere, and stays if no other member may host it";
 
 fn placement(
@@ -321,7 +321,7 @@ fn standby(placement: PlacementStatus) -> StandbyStatus {
     }
 }
 
-/// What is said of a placement in a lost member, as long as it is there.
+/// The message of a placement that is still in a lost member.
 fn lost(spec: &WorkloadSpec) -> &'static str {
     if spec.moves_after() == Some(Duration::ZERO) {
         "its lease ended: no heartbeat arrived in time"
@@ -336,7 +336,7 @@ pub(super) fn scaled(standing: &HostStanding) -> Option<(u32, &str)> {
     report.desired.zip(report.scaled_by.as_deref())
 }
 
-/// What a removal waits for.
+/// The cause of a removal's wait.
 fn removing(standing: &HostStanding) -> String {
     let report = standing.report.as_ref();
     match report.filter(|report| report.phase == PlacementPhase::Removing) {

@@ -195,7 +195,7 @@ impl Workloads<'_> {
         })
     }
 
-    /// What this member last reported of its own placement.
+    /// This member's last report about its own placement.
     fn seen_here(&self, key: &WorkloadKey) -> Option<Arc<PlacementReport>> {
         self.uplink.reports().placements.get(key).cloned()
     }

@@ -22,7 +22,7 @@ use tokio::sync::watch;
 use super::backlog::Backlog;
 use crate::environment::{Clock, Entropy, PodAccess};
 
-/// What every module that talks to the local API server needs. Cheap to clone.
+/// The client and the settings that all users of the local API server need. Cheap to clone.
 #[derive(Clone)]
 pub struct Cluster {
     /// The local API server.
@@ -33,7 +33,7 @@ pub struct Cluster {
     pub member: MemberName,
     /// Its owner.
     pub owner: OwnerName,
-    /// What the pods of `Single` workloads get a fence of; `None` if this operator was not told.
+    /// The image of the fence in the pods of `Single` workloads; `None` if this operator has no such setting.
     pub fence: Option<FenceImage>,
     /// How workloads are kept inside their namespaces.
     pub isolation: Isolation,
@@ -68,8 +68,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// A recorder that knows no earlier Event. One that does counts an Event with the same reason as another occurrence of
-    /// the first, and keeps the note of the first.
+    /// A recorder that knows no earlier Event. A used recorder counts an Event with the same reason as another occurrence of the first Event, and keeps the note of the first Event.
     #[must_use]
     pub fn new_recorder(client: &Client, member: &MemberName) -> Recorder {
         let reporter = Reporter {

@@ -11,7 +11,7 @@ use super::{
     watched::{Held, Text, Watched},
 };
 
-/// Those of owners: there may be many, and each is large.
+/// The owner's workloads. They are cached as text, because there may be many and each is large.
 pub type WatchedWorkloads = Watched<FederatedWorkload, Text>;
 
 /// The objects of Hanse's own kinds in this cluster. Cheap to clone; all clones share them.

@@ -75,7 +75,7 @@ pub struct Watched<K, H = Arc<K>> {
     kind: PhantomData<fn() -> K>,
 }
 
-/// What is held of each object, or why it cannot be read.
+/// The cached form of each object, or the reason for which it cannot be parsed.
 type Objects<H> = BTreeMap<ObjectKey, Result<H, String>>;
 
 #[derive(Debug)]

@@ -16,7 +16,7 @@ use crate::environment::blocking;
 pub struct KeptMembership {
     directory: PathBuf,
     known: Arc<watch::Sender<Membership>>,
-    /// Held while the file is written. Whoever reads does not wait for the disk.
+    /// The lock that is held while the file is written. A reader does not wait for the disk.
     writing: Arc<Mutex<()>>,
 }
 
@@ -37,7 +37,7 @@ impl KeptMembership {
         self.known.borrow().clone()
     }
 
-    /// What `look` finds in it now.
+    /// Calls `look` with the present membership.
     pub fn look<T>(&self, look: impl FnOnce(&Membership) -> T) -> T {
         look(&self.known.borrow())
     }

@@ -45,7 +45,7 @@ pub struct Membership {
     pub timings: Timings,
     /// The voters as last seen.
     pub voters: BTreeSet<Peer>,
-    /// Who speaks for each owner, as far as this member has found out.
+    /// The keys that sign for each owner, as far as this member has verified them.
     #[serde(default, skip_serializing_if = "KnownOwners::is_empty")]
     pub owners: KnownOwners,
     /// The ledger that this member follows, if one went on without a majority of its voters.

@@ -37,7 +37,7 @@ pub struct MemberKeys(Arc<Mutex<Keys>>);
 #[derive(Debug)]
 struct Keys {
     members: BTreeSet<PublicKey>,
-    /// Those that are connected, each told when it becomes a member's and when it is none any more: a change wakes only whom it is about.
+    /// The connected keys. Each key has its own channel, which says whether the key is a member's. So a change wakes only the connections of that key.
     connected: BTreeMap<PublicKey, watch::Sender<Standing>>,
 }
 

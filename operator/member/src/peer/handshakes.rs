@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 /// reached only when callers connect and send nothing.
 pub(super) const MAX_HANDSHAKES: usize = 512;
 
-/// What each may take at least: some round trips, on a long way.
+/// The time that each handshake may take at least: a few round trips over a long distance.
 const GIVES_WAY_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Default)]

@@ -172,7 +172,7 @@ enum ConnectionError {
 /// A connection that ended: its remote address, and the reason if this operator closed it.
 type Ended = (String, Result<(), ConnectionError>);
 
-/// What every connection shares.
+/// The state that all connections share.
 struct Server {
     acceptor: Mutex<TlsAcceptor>,
     members: MemberKeys,

@@ -93,7 +93,7 @@ pub struct UplinkSettings {
     pub lease_ends: Option<Instant>,
     /// The clock by which a suspend of the machine is noticed.
     pub boot: Boot,
-    /// What most voters had signed when an earlier process of this member last knew.
+    /// The last checkpoint of most voters that an earlier process of this member has stored.
     pub checkpoint: Option<SignedCheckpoint>,
     /// Whether this process may be this member's voter. If not, another operator of this member may be, and is dialled too.
     pub votes: bool,
@@ -241,7 +241,7 @@ async fn greet(
     }
 }
 
-/// What need not be sent again. In a ledger that went on without most of its voters, a generation may be another one.
+/// The parts of the slice that the leader need not send again. After a recovery of the ledger, a generation may stand for another specification, so no part counts as known.
 fn known(newest: Option<&Slice>, succession: Option<Succession>) -> Vec<u8> {
     let newest = newest.filter(|slice| slice.federation.succession == succession);
     let known = newest.map(Known::of).unwrap_or_default();
@@ -280,7 +280,7 @@ pub(super) fn voters(
             known.voters.iter().cloned().collect()
         }
     };
-    // One that is known may have another address by now.
+    // A known voter may have another address by now.
     let known: BTreeSet<Peer> = voters.iter().cloned().collect();
     let more: BTreeSet<Peer> = settings
         .membership

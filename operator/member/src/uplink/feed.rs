@@ -31,7 +31,7 @@ pub(super) struct Feed {
     newest: watch::Sender<Option<Arc<Slice>>>,
     /// Differences apply to this slice, not to the slice of an older stream.
     of_stream: Option<Arc<Slice>>,
-    /// What has come of an update that travels in parts.
+    /// The bytes received so far of an update that arrives in parts.
     parts: Vec<u8>,
     /// How many slices in a row were older than the newest. From [`MOST_OUTDATED`] on the newest no longer counts; it stays published until
     /// there is another, so that whoever follows slices sees what differs.

@@ -63,7 +63,7 @@ const FOUND_WITHIN: Duration = Duration::from_secs(8);
 #[error("the operator is stopping")]
 pub struct UplinkGone;
 
-/// What this member says of how much it can still run.
+/// This member's report about its free capacity.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum OwnCapacity {
     /// Nothing yet: the leader keeps what an earlier process of this member said.
@@ -71,7 +71,7 @@ pub enum OwnCapacity {
     NotMeasured,
     /// It is never full.
     Elastic,
-    /// What it has measured.
+    /// The capacity that this member has measured.
     Measured(Arc<Capacity>),
 }
 
@@ -323,7 +323,7 @@ impl Uplink {
         self.own.permits.left(terms, standing.lease_ends)
     }
 
-    /// What this member can say of the ledger without believing the leader.
+    /// The facts about the ledger that this member knows without trusting the leader.
     #[must_use]
     pub fn assurance(&self) -> watch::Receiver<Assurance> {
         self.assurance.clone()

@@ -18,7 +18,7 @@ use crate::identity::Membership;
 /// cannot say what it was told, and waits for the next one.
 const RECENT: usize = 64;
 
-/// What this member can say of the ledger without believing the leader.
+/// The facts about the ledger that this member knows without trusting the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Assurance {
     /// The newest checkpoint that most voters signed, and that contradicts none before. All its signatures hold.
@@ -68,7 +68,7 @@ pub(super) struct Proofs {
     assurance: watch::Sender<Assurance>,
     /// The last slices of the open stream, the oldest first.
     slices: VecDeque<Arc<Slice>>,
-    /// One that waits for the slice at its entry.
+    /// A proof that waits until the slice has reached its entry.
     waiting: Option<Proof>,
 }
 
@@ -193,7 +193,7 @@ mod tests {
 
     use super::*;
 
-    /// What the only voter signed after this entry, with a head that begins so.
+    /// The checkpoint that the only voter has signed after the entry `index`, with a chain head that begins with `head`.
     fn proof(since: u64, index: u64, head: u8) -> Proof {
         let key = PrivateKey::from_seed(&[1; 32]);
         let checkpoint = Checkpoint {
@@ -225,7 +225,7 @@ mod tests {
         };
         assert_eq!(take(proof(0, 20, 1)), (true, 20, false));
         assert_eq!(take(proof(0, 20, 2)), (false, 20, true));
-        // What is older shows nothing, and what is of another ledger neither.
+        // An older checkpoint proves nothing, and neither does a checkpoint of another ledger.
         assert_eq!(take(proof(0, 19, 1)), (true, 20, true));
         assert_eq!(take(proof(30, 31, 1)), (true, 20, true));
         assert_eq!(take(proof(0, 21, 3)), (true, 21, false));

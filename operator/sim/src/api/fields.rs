@@ -23,7 +23,7 @@ const NOBODYS: [&str; 9] = [
     "managedFields",
 ];
 
-/// Who writes, and how.
+/// The field manager of a write.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Manager {
     /// Its name.
@@ -41,15 +41,14 @@ pub struct Ownership(BTreeMap<Manager, BTreeSet<Path>>);
 /// A field that another manager owns with another value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {
-    /// Whose it is.
+    /// The manager that owns the field.
     pub manager: String,
     /// Which it is.
     pub field: String,
 }
 
 impl Ownership {
-    /// What becomes of `live` when `manager` applies `wanted`. What it applied before and does not want any more is removed
-    /// unless another owns it too. Unless `force`, a field that others own with another value is a conflict.
+    /// Applies `wanted` to `live` as `manager`. A field that `manager` has applied before and now leaves out is removed, unless another manager owns it too. Without `force`, a field that another manager owns with another value is a conflict.
     pub fn apply(
         &mut self,
         live: &Value,

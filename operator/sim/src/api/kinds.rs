@@ -20,7 +20,7 @@ use k8s_openapi::{
 use kube::Resource;
 use serde_json::{Value, json};
 
-/// What can be done with every kind.
+/// The verbs that every kind supports.
 const VERBS: [&str; 8] = [
     "create",
     "delete",

@@ -22,7 +22,7 @@ pub struct Request {
     pub name: String,
     /// Whether it is about the status alone.
     pub status: bool,
-    /// Who asks, for the fields that are written.
+    /// The field manager of the written fields.
     pub manager: String,
     /// Whether nothing is to be stored.
     pub dry_run: bool,
@@ -30,11 +30,11 @@ pub struct Request {
     pub selector: Selector,
     /// Whether only metadata is wanted.
     pub metadata_only: bool,
-    /// What is to be done.
+    /// The action that the request asks for.
     pub action: Action,
 }
 
-/// What is to be done.
+/// The action that a request asks for.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
     /// This document is asked for.
@@ -56,7 +56,7 @@ pub enum Action {
     Merge(Value),
     /// Server-side apply.
     Apply {
-        /// What is wanted.
+        /// The object to apply.
         object: Value,
         /// Whether fields of others are taken over.
         force: bool,
@@ -65,7 +65,7 @@ pub enum Action {
     Delete(Deletion),
 }
 
-/// What a path is about.
+/// The resource that a path names.
 #[derive(Debug, Default)]
 struct Target<'p> {
     namespace: &'p str,
@@ -138,7 +138,7 @@ impl Request {
     }
 }
 
-/// What a request says beside its path and its body.
+/// The headers and the query parameters of a request.
 struct Given<'h> {
     head: &'h Parts,
     query: BTreeMap<String, String>,
@@ -166,7 +166,7 @@ impl<'h> Given<'h> {
     }
 }
 
-/// What is to be done with all objects of a kind, or with one.
+/// The action on all objects of a kind, or on one object.
 fn action(method: &Method, given: &Given<'_>, all: bool, body: &[u8]) -> Result<Action, Refusal> {
     let body = || serde_json::from_slice(body).unwrap_or_default();
     let applies = given.header(&header::CONTENT_TYPE).contains("apply-patch");

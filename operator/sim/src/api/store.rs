@@ -16,7 +16,7 @@ use super::{
 
 mod commit;
 
-/// The changes that a watch can still be given. One that has missed more begins anew.
+/// The number of changes from which a watch can resume. A watch that has missed more changes starts again.
 const KEPT_CHANGES: usize = 500;
 
 /// The finalizer of what is to go only after what it owns.
@@ -33,7 +33,7 @@ pub struct Id {
     pub name: String,
 }
 
-/// Who writes.
+/// The author of a write.
 #[derive(Debug, Clone)]
 pub struct Author {
     /// The field manager.
@@ -81,7 +81,7 @@ impl Refusal {
     }
 }
 
-/// What a watch delivers.
+/// An event of a watch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     /// The revision after it.
@@ -183,7 +183,7 @@ impl Store {
             .map(|(id, stored)| (id, &stored.object))
     }
 
-    /// What is in a namespace.
+    /// The objects in a namespace.
     #[must_use]
     pub fn within(&self, namespace: &str) -> Vec<Id> {
         let all = self.objects.keys();
@@ -288,7 +288,7 @@ impl Store {
         self.put(id, next, stored.ownership);
     }
 
-    /// What those who watch a kind have missed since `revision`; `None` if that is too long ago.
+    /// The events that a watch of a kind has missed since `revision`; `None` if that revision is too old.
     #[must_use]
     pub fn since(
         &self,
@@ -366,7 +366,7 @@ fn owned_by_others(conflicts: &[Conflict]) -> Refusal {
     }
 }
 
-/// What a watch with `selector` delivers of a change.
+/// The event that a watch with `selector` gets for a change.
 fn event(change: &Change, selector: &Selector) -> Option<Event> {
     let selects = |object: &&Arc<Value>| selector.selects(object);
     let (before, after) = (

@@ -9,11 +9,11 @@ use crate::world::LEASE;
 /// When the operators of a member wrote, as far as it tells whether two did at once.
 #[derive(Debug, Default)]
 pub struct Turns {
-    /// Who wrote last, and when.
+    /// The operator that wrote last, and the time of its write.
     last: Option<(String, Duration)>,
-    /// Who wrote before that one did, and when last.
+    /// The operator that wrote before the last operator, and the time of its last write.
     before: Option<(String, Duration)>,
-    /// What was seen of two that wrote at once.
+    /// The evidence that two operators have written at once.
     pub broken: Option<String>,
 }
 

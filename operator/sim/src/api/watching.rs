@@ -71,7 +71,7 @@ impl Watching {
         }
     }
 
-    /// What has changed, one event a line; `None` if nothing has.
+    /// The new events, one on each line; `None` if nothing has changed.
     fn lines(&mut self) -> Option<Bytes> {
         let Request {
             kind,

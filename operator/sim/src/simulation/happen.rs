@@ -16,8 +16,7 @@ use crate::{
 /// How long a process that was killed, or ended by itself, is off before it is started again.
 const STARTED_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// How long an operator runs at least before it is killed or stopped again. What it has to stop when its lease is over is stopped in the
-/// time that is allowed for one of its restarts, not for several (docs/development/robustness.md).
+/// The least time for which an operator runs before it is killed or stopped again. The time in which an operator must stop its workloads after its lease allows for one restart, not for several (docs/development/robustness.md).
 const BETWEEN_KILLS: Duration = Duration::from_secs(10);
 
 impl Simulation<'_> {

@@ -145,7 +145,7 @@ mod tests {
         [(web, replicas)].into_iter().collect()
     }
 
-    /// What the budget says in members with so many of the replicas.
+    /// The budget of each member, if the members have these parts of the replicas.
     fn here(budget: &Value, parts: &[u32]) -> Vec<Option<(&'static str, u32)>> {
         let spec = spec(parts.iter().sum(), budget, Vec::new());
         let parts = parts.iter();

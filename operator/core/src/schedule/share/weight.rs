@@ -201,7 +201,7 @@ mod tests {
         // Nothing moves for it; what is new goes there.
         assert_eq!(divided(6, &[(0, 2), (6, 0)]), [0, 6]);
         assert_eq!(divided(7, &[(0, 2), (6, 0)]), [1, 6]);
-        // What is too much leaves the others, down to what is not enough for all.
+        // Excess replicas leave the other members first, until too few replicas are left for all minimums.
         assert_eq!(divided(4, &[(3, 3), (3, 0)]), [3, 1]);
         assert_eq!(divided(2, &[(3, 3), (3, 0)]), [1, 1]);
     }
