@@ -8,8 +8,7 @@
 //!    removals only by a row of the slice: remove ─► confirm
 //! ```
 //!
-//! The input of each step is a type that only the step before produces, so no step can be skipped. Start reading at [`round`].
-//! Each job has a struct with the stores and the jobs that it calls, and imports only the modules above it in this table.
+//! The input of each step is a type that only the previous step produces, so no step can be skipped. Start reading at [`round`]. Each job has a struct with the stores and the jobs that it calls, and imports only the modules above it in this table.
 //!
 //! | module | job |
 //! |---|---|
@@ -20,7 +19,7 @@
 //! | [`ledger`] | reads the slice and the lease, and proposes confirmations |
 //! | [`build`] | verifies a placement and builds its objects, without IO |
 //! | [`state`] | holds this process's memory of each workload |
-//! | [`stores`] | lends the stores above to every job below |
+//! | [`stores`] | bundles the caches above for every job below |
 //! | [`inputs`] | gathers the inputs of the verification |
 //! | [`status`] | builds and sends the reports |
 //! | [`source`] | labels and holds the objects that another tool deploys |
@@ -35,15 +34,10 @@
 //! | [`rehearse`] | starts a copy in an isolated namespace |
 //! | [`trial`], [`inspect`] | answer the leader's dry runs, and an owner's requests for pods, logs and shells |
 //! | [`round`] | takes one placement through the steps |
-//! | [`follow`] | marks workloads for a round |
+//! | [`follow`] | queues workloads for a round |
 //! | [`mod@run`] | connects the jobs |
 //!
-//! Guarantees. Nothing is applied or removed before this process has received its first slice and has read this cluster's
-//! own terms. An epoch lower than the last applied epoch is refused. An object is deleted only if the inventory names it as
-//! applied here for this workload, and only because of a committed removal or because a newer specification no longer
-//! contains it; a Namespace or a CRD only if no object of others goes with it. A placement that is only missing from
-//! the slice stays. Only a guest whose notice has run out ends without the ledger.
-//! A `Single` workload is stopped when this member's lease and its permit have ended, by a timer that needs no other member.
+//! Guarantees. Nothing is applied or removed before this process has received its first slice and has read this cluster's own terms (its grants and attributes). An epoch lower than the last applied epoch is refused. An object is deleted only if the inventory names it as applied here for this workload, and only because of a committed removal or because a newer specification no longer contains it; a Namespace or a CRD only if no object of others would be deleted with it. A placement that is only missing from the slice stays. Only a guest whose notice period has expired is removed without a decision of the ledger. A `Single` workload is stopped when this member's lease and its permit have ended, by a timer that needs no other member.
 
 mod acme;
 mod apply;

@@ -1,6 +1,6 @@
 //! The pure steps of a round: [`verify`] decides whether this host may run a placement, and [`build`] makes its objects for this cluster.
 //!
-//! [`defaults`] has the resources of a guest's containers under a quota, and the end of a `RayJob`'s cluster.
+//! [`defaults`] sets the default resources of a guest's containers under a quota, and shuts down the cluster of a finished `RayJob`.
 
 pub(super) mod defaults;
 pub(super) mod verify;
@@ -28,7 +28,7 @@ use super::objects::{CLAIM_POLICY, Count, id::ObjectId, marks::Marks};
 /// A verified placement and its objects.
 pub(super) struct Built<'a> {
     pub(super) verified: Verified<'a>,
-    /// In the order in which they are applied: by wave, and within a wave Roles first, then as the user wrote them.
+    /// The objects, in the order in which they are applied: by wave, and within a wave Roles first, then as the user wrote them.
     pub(super) objects: Vec<BuiltObject>,
     /// The objects that must not exist while nothing of the workload may run here.
     pub(super) absent: Vec<ObjectId>,
@@ -56,30 +56,29 @@ impl Built<'_> {
 /// One object as it is to be applied.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct BuiltObject {
-    /// In the workload's namespace here, also if its kind turns out to have none.
+    /// The object's id. It has the workload's namespace in this host, even if the kind turns out to be cluster-scoped.
     pub(super) id: ObjectId,
-    /// The version it is written in, such as `v1`.
+    /// The object's API version, such as `v1`.
     pub(super) version: String,
     pub(super) stage: Stage,
-    /// The hash of its manifest, if it can complete.
+    /// The hash of the manifest, if the object is a task: it can complete, as a Job does.
     pub(super) task: Option<Digest>,
-    /// Whether later waves wait until it is ready.
+    /// Whether later waves wait until the object is ready.
     pub(super) awaited: bool,
     /// The policy for an edit of an immutable field.
     pub(super) on_immutable: OnImmutable,
-    /// Whether another workload brings it, so that it only has to exist.
+    /// Whether another workload applies the object, so that it only has to exist.
     pub(super) shared: bool,
     /// Whether an autoscaler among the objects decides its replicas once it runs.
     pub(super) autoscaled: bool,
-    /// Its replicas here, if it scales.
+    /// The object's replica count in this host, if it scales.
     pub(super) count: Option<Count>,
-    /// How it is stopped when this member's lease ends; `None` if it may run on or runs nothing.
+    /// How the object is stopped when this member's lease ends; `None` if it may keep running or runs nothing.
     pub(super) stop: Option<Stop>,
     pub(super) object: Value,
 }
 
-/// The manifests with this host's namespace, Hanse's marks and the replicas placed here; nothing runs if the workload is
-/// suspended or only ready to take over.
+/// Builds the objects from the manifests, with this host's namespace, Hanse's marks and the replicas placed here. The objects run no pods if the workload is suspended or this member is a standby.
 pub(super) fn build(verified: Verified<'_>) -> Built<'_> {
     let idle = verified.is_idle();
     let (mut objects, mut absent, mut done) = (Vec::new(), Vec::new(), BTreeSet::new());
@@ -173,7 +172,7 @@ fn is_namespace_of(manifest: &Manifest, verified: &Verified<'_>) -> bool {
     manifest.id().to_string() == format!("Namespace/{}", verified.key().namespace)
 }
 
-/// `stop` is how it is stopped, which it is while nothing of its workload may run here.
+/// Builds one object. `stop` says how to stop it, and the object is built as stopped while its workload must not run here.
 fn built_object(
     verified: &Verified<'_>,
     manifest: &Manifest,
@@ -212,7 +211,7 @@ fn built_object(
         if idle {
             spec.insert("suspend".into(), json!(true));
         } else if verified.stops_with_lease() {
-            // Written also where the user did not, so that it runs again after the end of a lease has suspended it.
+            // Writes `suspend: false` even if the manifest omits it, so that the object resumes after the end of a lease has suspended it.
             spec.entry("suspend").or_insert(json!(false));
         }
     }
@@ -264,7 +263,7 @@ fn put_into_guest_queue(job: &mut Value) {
     labels.insert(QUEUE_LABEL.into(), json!(GUEST_LIMITS));
 }
 
-/// An object of the data driver. It follows the member's role, not its share or its lease.
+/// Builds an object that Hanse adds, such as a data driver's. The object follows the member's role, not its share or its lease.
 fn added_object(verified: &Verified<'_>, manifest: &Manifest) -> BuiltObject {
     let id = ObjectId::of(manifest, &verified.consent().namespace);
     let mut object = Value::from(manifest.object());
@@ -312,7 +311,7 @@ fn set_count(
     })
 }
 
-/// Changes a pod template after a restart by the owner, and after a revision that changed the settings of its pods.
+/// Annotates a pod template, so that its pods are replaced after a restart by the owner, and after a revision that changed the settings of its pods.
 fn mark_restarts(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) {
     let restarts = verified.placement().restarts.as_ref();
     let restarted = restarts.and_then(|restarts| restarts.all);
@@ -338,7 +337,7 @@ fn mark_restarts(object: &mut Value, verified: &Verified<'_>, manifest: &Manifes
     }
 }
 
-/// Takes out the fields that only the host's controllers write. If Hanse reverted them, the controllers would write them again, without end.
+/// Removes the fields that only the host's controllers write. If Hanse reverted them, the controllers would write them again, without end.
 fn leave_to_controllers(object: &mut Value) {
     if let Some(fields) = object.as_object_mut() {
         fields.remove("status");
@@ -362,7 +361,7 @@ fn set_part(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) {
         .find(|autoscaler| autoscaler.id == manifest.id())
     {
         set_limits(object, share, autoscaler);
-        // The share of a source is the count that its autoscaler chose last, and no minimum.
+        // The share of a source is the count that its autoscaler chose last, so it must not become the minimum.
         if let Some([min, _]) = autoscaler.id.group_kind.limit_fields()
             && spec.source.is_some()
             && object["spec"][min].as_u64() > Some(autoscaler.min.into())
@@ -375,7 +374,7 @@ fn set_part(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) {
     }
 }
 
-/// The limits of an autoscaler here. The minimum is at least 1, unless its author lets it scale to zero.
+/// Sets the minimum and maximum replicas of an autoscaler in this host. The minimum is at least 1, unless its author lets it scale to zero.
 fn set_limits(object: &mut Value, share: &Share, autoscaler: &Autoscaler) {
     let least = share
         .of(&ScaleTarget::Object(autoscaler.target.clone()))
@@ -425,7 +424,7 @@ fn pause_keda(object: &mut Value, verified: &Verified<'_>, manifest: &Manifest) 
     }
 }
 
-/// Gives an object without labels the labels of its pods. The API server does so for these kinds, but not where Hanse's own label is.
+/// Gives an object without labels the labels of its pods. The API server does so for these kinds, but not once Hanse has added its own labels.
 fn default_labels(object: &mut Value) {
     let template = object.pointer("/spec/template/metadata/labels");
     if let Some(labels) = template.filter(|labels| labels.is_object()).cloned() {
@@ -450,8 +449,7 @@ fn mark(object: &mut Value, namespace: &str, marks: &Marks) {
     }
 }
 
-/// Moves `stringData` of a Secret into `data`, as the API server does. Under server-side apply a key that left
-/// `stringData` would stay in `data`, because nobody owns it there.
+/// Moves `stringData` of a Secret into `data`, as the API server does. Under server-side apply a key that was removed from `stringData` would stay in `data`, because nobody owns it there.
 fn encode_string_data(object: &mut Value) {
     let Some(Value::Object(plain)) = object
         .as_object_mut()
@@ -463,7 +461,7 @@ fn encode_string_data(object: &mut Value) {
         .into_iter()
         .map(|(key, value)| match value.as_str() {
             Some(text) => (key, json!(ByteString(text.as_bytes().to_vec()))),
-            // The API server refuses it with the reason.
+            // The API server rejects a value that is not a string, and reports why.
             None => (key, value),
         })
         .collect();
@@ -576,7 +574,7 @@ mod tests {
         }
     }
 
-    /// The case of a member that only has the objects ready.
+    /// Returns the test case of a standby, which has the objects and no pods.
     fn prepared(manifest: Value) -> Case {
         let mut case = Case::of(manifest);
         case.placement.share = case.placement.share.idle();
@@ -612,7 +610,7 @@ mod tests {
         };
         let built = single(cron_job());
         assert_eq!(built.stop, Some(Stop::Suspend));
-        // Else it would stay suspended when the lease is held again.
+        // Otherwise the CronJob would stay suspended when the lease is held again.
         assert_eq!(built.object["spec"], json!({"suspend": false}));
         let config = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "x"}});
         assert_eq!(single(config).stop, None);

@@ -48,7 +48,7 @@ impl Ledger<'_> {
         !self.uplink.lease_left().is_zero()
     }
 
-    /// Whether the slice still places the workload here. A process without a slice believes its inventories, except after a boot.
+    /// Whether the slice still places the workload here. A process without a slice trusts its inventories, except after the machine has rebooted.
     pub(super) fn still_hosts(self, key: &WorkloadKey) -> bool {
         match self.slice() {
             Some(slice) => slice
@@ -59,7 +59,7 @@ impl Ledger<'_> {
         }
     }
 
-    /// For how much longer the pods of a workload may run on without the lease. Nothing starts without it.
+    /// For how much longer the pods of a workload may keep running without the lease. Nothing starts without the lease.
     pub(super) fn permit_left(self, key: &WorkloadKey, inventory: &Inventory) -> Duration {
         let terms = inventory.permit.as_ref().and_then(|it| it.terms.as_ref());
         terms
@@ -67,7 +67,7 @@ impl Ledger<'_> {
             .map_or(Duration::ZERO, |(_, terms)| self.uplink.permit_left(terms))
     }
 
-    /// The objects among `ids` that other workloads of the same tenant want here.
+    /// Maps each object of `ids` to another workload of the same owner and namespace that also wants the object in this host, if there is any.
     pub(super) fn heirs(
         self,
         key: &WorkloadKey,

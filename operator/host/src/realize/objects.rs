@@ -1,12 +1,12 @@
 //! The objects of this cluster, of any kind. [`Objects`] discovers the served kinds, and makes the calls that read and write.
 //!
-//! - [`id`], [`marks`], [`owned`], [`injected`]: an object's identity, Hanse's marks on it, and the managers of its fields.
+//! - [`id`], [`marks`], [`owned`], [`injected`]: an object's identity, Hanse's marks on it, and the managers of its fields. The marks are the labels and annotations that tie an object to its workload.
 //! - [`inventory`], [`inventories`]: the stored list of each workload's objects. [`marked`] finds the objects of a lost inventory.
 //! - [`live`], [`autoscalers`], [`pod_lists`], [`waits`]: the watches and caches. [`scope`] finds a workload's pods.
-//! - [`stop`] stops an object, [`claims`] protects its volumes, and [`used`] finds the reasons against its deletion.
-//! - [`hold`] stops the pods of a source without a change of its objects.
+//! - [`stop`] stops an object, [`claims`] protects its volumes, and [`used`] finds the reasons not to delete it.
+//! - [`hold`] stops the pods of a source without changing the source's objects.
 //! - [`chart`] and [`limits`] read the settings and the bounds of the containers that Hanse adds.
-//! - [`applier`]: the `ServiceAccount` with whose rights the objects are written.
+//! - [`applier`]: the `ServiceAccount` with whose permissions the objects are written.
 
 pub(super) mod applier;
 pub(super) mod autoscalers;
@@ -63,15 +63,15 @@ pub(crate) struct Kind {
 /// The value of [`names::ADOPTED_ANNOTATION`] on an object that was adopted, and then given to another workload.
 pub(crate) const HANDED_OVER: &str = "handed-over";
 
-/// The field of a `StatefulSet` by which Kubernetes deletes its claims.
+/// The field of a `StatefulSet` that decides when Kubernetes deletes its PVCs.
 pub(crate) const CLAIM_POLICY: &str = "persistentVolumeClaimRetentionPolicy";
 
-/// How many replicas an object has here, and where that is written in it.
+/// The replica count of an object in this host, and the path of the field that holds the count.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Count {
     pub(crate) path: ScalePath,
     pub(crate) replicas: u32,
-    /// Whether it is stopped, or other hosts run some of its replicas. Then scaling down must delete no claim.
+    /// Whether the object is stopped, or other hosts run some of its replicas. Scaling down must then delete no PVC.
     pub(crate) is_partial: bool,
 }
 
@@ -80,7 +80,7 @@ pub(crate) struct Count {
 pub(crate) enum Write<'a> {
     /// Server-side apply.
     Apply(&'a PatchParams),
-    /// A dry run of creating the object. `Conflict` means that it is valid, and exists.
+    /// A dry run of creating the object. `Conflict` means that the object is valid and already exists.
     TryCreate,
 }
 
@@ -94,9 +94,9 @@ impl Write<'_> {
 #[derive(Clone, Copy)]
 pub(crate) enum PodAction<'a> {
     Delete,
-    /// Deletes it without a word from its node.
+    /// Deletes the pod with a grace period of 0, without waiting for its kubelet.
     DeleteAtOnce,
-    /// Deletes it if its disruption budgets allow that.
+    /// Evicts the pod, if its `PodDisruptionBudget`s allow that.
     Evict,
     Merge(&'a Value),
 }
@@ -110,7 +110,7 @@ pub(crate) enum Actor {
 }
 
 impl Actor {
-    /// The identity with the rights of a workload's manifests.
+    /// Returns the identity that applies a workload's manifests.
     pub(crate) fn of(cluster: &Cluster) -> Self {
         match cluster.isolation.workload_role {
             Some(_) => Self::Applier,
@@ -126,13 +126,13 @@ fn bad_request(error: impl std::fmt::Display) -> CallError {
     }
 }
 
-/// The objects of one page of a list.
+/// The page size of list requests.
 const PAGE: u32 = 500;
 
 /// A kind in one version.
 type KindVersion = (GroupKind, String);
 
-/// The kind in this version, as the API server serves it now; `NotFound` if it does not.
+/// Discovers a kind in `version`. Returns `NotFound` if the API server does not serve that version now.
 pub(crate) async fn served(
     client: &Client,
     of: &GroupKind,
@@ -186,7 +186,7 @@ pub(crate) async fn served_in_any_version(
 pub(crate) struct Objects {
     pub(crate) client: Client,
     pub(crate) bindings: Bindings,
-    /// The kinds found so far.
+    /// The cache of discovered kinds.
     kinds: Mutex<BTreeMap<KindVersion, Kind>>,
 }
 
@@ -258,8 +258,7 @@ impl Objects {
         }
     }
 
-    /// The first object of a kind that `is_sought`, in one namespace or, if it is empty, in all. Reads only metadata, in
-    /// pages.
+    /// Returns the name of the first object of `kind` that matches `is_sought`. An empty `namespace` means all namespaces. Reads only metadata, in pages.
     pub(crate) async fn find(
         &self,
         kind: &Kind,
@@ -277,7 +276,7 @@ impl Objects {
         self.visit(kind, namespace, any, visit).await
     }
 
-    /// Some pods, read in pages. With a limit in `which`, it reads only the first page.
+    /// Lists the pods that `which` selects, in pages. If `which` has a limit, reads only the first page.
     pub(crate) async fn pods(
         &self,
         namespace: &str,
@@ -295,8 +294,7 @@ impl Objects {
         }
     }
 
-    /// Visits the metadata of the objects of a kind that `which` selects, in one namespace or, if it is empty, in all, until
-    /// `visit` breaks. Reads in pages.
+    /// Visits the metadata of the objects of a kind that `which` selects, until `visit` breaks. An empty `namespace` means all namespaces. Reads in pages.
     pub(crate) async fn visit<T>(
         &self,
         kind: &Kind,
@@ -320,7 +318,7 @@ impl Objects {
         }
     }
 
-    /// Returns the object as the API server stored it, or would store it.
+    /// Sends `object`, and returns it as the API server stored it, or would store it.
     pub(crate) async fn write(
         &self,
         id: &ObjectId,
@@ -346,7 +344,7 @@ impl Objects {
         Ok(serde_json::to_value(answer).unwrap_or_default())
     }
 
-    /// Gives an object to another workload, and changes only its marks. `made` is whether Hanse made the object for the first workload.
+    /// Transfers an object to the workload `heir`, and changes only its marks. `made` is whether Hanse made the object for the first workload.
     pub(crate) async fn hand_over(
         &self,
         id: &ObjectId,
@@ -364,7 +362,7 @@ impl Objects {
         self.merge(id, version, &marks).await
     }
 
-    /// Sets the replicas of an object at once, whatever else is wrong with it.
+    /// Patches only the replica count of an object, so that a problem in the rest of its manifest cannot block the scaling.
     pub(crate) async fn scale(
         &self,
         id: &ObjectId,
@@ -386,7 +384,7 @@ impl Objects {
             .await
     }
 
-    /// Takes the fence off the pods of an object that stays without its workload.
+    /// Removes the fence sidecar from the pods of an object that outlives its workload.
     pub(crate) async fn unfence(
         &self,
         id: &ObjectId,
@@ -404,7 +402,7 @@ impl Objects {
         }
     }
 
-    /// Takes the fence off the pods of an object, and Hanse's marks off itself. It stays.
+    /// Removes the fence sidecar from an object's pods, and Hanse's marks from the object. The object is not deleted.
     pub(crate) async fn leave(
         &self,
         id: &ObjectId,
@@ -443,7 +441,7 @@ impl Objects {
             .map(drop)
     }
 
-    /// Deletes exactly this pod.
+    /// Deletes a pod, with its UID as a precondition.
     pub(crate) async fn delete_pod(&self, pod: &Value, actor: Actor) -> Result<(), CallError> {
         self.change_pod(pod, PodAction::Delete, actor).await
     }
@@ -487,7 +485,7 @@ impl Objects {
             .map(drop)
     }
 
-    /// Asks for the deletion of exactly this object and its dependents. Foreground: it is gone only after its pods are.
+    /// Requests the deletion of an object and its dependents, with its UID as a precondition. Uses foreground deletion, so the object is gone only after its pods are.
     pub(crate) async fn delete(
         &self,
         id: &ObjectId,

@@ -27,7 +27,7 @@ use super::build::verify::Verified;
 /// Everything that this process remembers of one workload.
 #[derive(Default)]
 pub(super) struct WorkloadState {
-    /// The objects that were applied last, so that an unchanged workload needs no call.
+    /// The objects that were applied last, so that an unchanged workload needs no API call.
     pub(super) record: Option<Record>,
     /// The author's compiled health rules, and the generation and the revision that they are from.
     rules: Option<((Generation, u32), Arc<Rules>)>,
@@ -35,32 +35,32 @@ pub(super) struct WorkloadState {
     /// The time at which a round first found an unready object with pods.
     pub(super) unready_since: Option<Instant>,
     exposure: Option<Box<Exposure>>,
-    /// The part of its copy for each data driver, in the order of the drivers.
+    /// The state of this member's copy of the data, with one part for each data driver, in the order of the drivers.
     pub(super) copies: Vec<Watched>,
-    /// Whether the workload has another namespace here, and the name reaches its pods.
+    /// Whether the workload has another namespace here, and its pods depend on the original name.
     is_renamed: bool,
     chore: Option<Box<Progress>>,
     pub(super) unschedulable: Option<Unschedulable>,
     pub(super) told: Option<Told>,
     pub(super) missing: Option<Box<Missing>>,
-    /// The limits to which its applied objects are fitted.
+    /// The namespace limits to which the workload's applied objects are fitted.
     pub(super) limits: Option<Box<hanse_core::limits::NamespaceLimits>>,
     /// The removal under way, which needs no further certificate.
     pub(super) certified_removal: Option<Removal>,
 }
 
-/// The wait of an application for a node: its start, and whether the mover is away meanwhile.
+/// The state of an application whose pods cannot be scheduled: since when, and whether the mover is off its node meanwhile.
 #[derive(Clone, Copy)]
 pub(super) struct Unschedulable {
     pub(super) since: Instant,
     pub(super) is_away: bool,
 }
 
-/// The orders that the movers were told last.
+/// The hash of the orders that were last sent to the movers.
 #[derive(Clone, Copy)]
 pub(super) struct Told {
     pub(super) orders: Digest,
-    /// When they are told once more.
+    /// When to send the orders again.
     pub(super) again: Option<Instant>,
 }
 
@@ -124,7 +124,7 @@ impl Workloads {
         self.with(key, |state| state.record.clone())
     }
 
-    /// Notes the namespace that the workload has in this host.
+    /// Records the namespace that the workload has in this host.
     pub(super) fn learn_namespace(&self, verified: &Verified<'_>) {
         let is_renamed = verified.is_harmfully_renamed();
         self.update(verified.key(), |state| state.is_renamed = is_renamed);

@@ -1,5 +1,4 @@
-//! Verifies whether this host may run a placement. Pure, from the ledger's rows of other members and this cluster's own
-//! terms.
+//! Verifies whether this host may run a placement. Pure: the inputs are the ledger's rows of other members and this cluster's own terms.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -28,23 +27,23 @@ pub(crate) struct Dereferenced<'a> {
     pub(crate) slice: &'a Slice,
     pub(crate) key: &'a WorkloadKey,
     pub(crate) placement: &'a AssignedPlacement,
-    /// Whether it is a trial. Its proof must then be a [`Command::Try`], which proves no placement.
+    /// Whether this is a dry run for the leader. The proof must then be a [`Command::Try`], which proves no placement.
     pub(crate) is_trial: bool,
-    /// Whether this host has found out by itself that the author speaks for the owner.
+    /// Whether this host has verified by itself that the author may sign for the owner.
     pub(crate) knows_author: bool,
     /// The decrypted Secret values; `None` if the workload has no ciphertext, or its author is not known.
     pub(crate) values: Option<Result<Values, SealError>>,
-    /// The password of the workload's followers; empty without `spec.data`, or without the key of its circle.
+    /// The password of the workload's followers; empty without `spec.data`, or without the key that the members of the workload's circle share.
     pub(crate) data_password: String,
-    /// The key that answers fences.
+    /// The public key with which fence sidecars verify this member's answers.
     pub(crate) fence_key: PublicKey,
     /// This host.
     pub(crate) member: &'a MemberName,
-    /// Its owner.
+    /// The owner of this host.
     pub(crate) owner: &'a OwnerName,
     /// The workload's inventory from earlier rounds.
     pub(crate) inventory: Option<Inventory>,
-    /// This cluster's own terms.
+    /// The grants of this cluster's own `HostingPolicy` objects.
     pub(crate) grants: Arc<Vec<Grant>>,
     pub(crate) attributes: Arc<Attributes>,
     /// The image of this host's fence sidecars; `None` if none is configured.
@@ -61,17 +60,17 @@ pub(crate) struct Verified<'a> {
     share: Share,
     inventory: Option<Inventory>,
     written: WorkloadSpec,
-    /// With the overrides that are for this member.
+    /// The spec with the overrides for this member.
     overridden: Option<WorkloadSpec>,
-    /// The manifests that its data driver and its source add.
+    /// The manifests that Hanse adds for the workload's data driver and source.
     added: Vec<Manifest>,
     consent: Consent,
     guest: bool,
     is_strict: bool,
     fence: Option<Fence<'a>>,
-    /// The operator's image, if its containers leave their user to the cluster's admission.
+    /// The operator's image, if Hanse's containers leave their user to the cluster's admission.
     image_without_user: Option<&'a str>,
-    /// The leader's word about the revision, with `spec.rollout`.
+    /// The revision that the leader has assigned to this host, with `spec.rollout`.
     assignment: Option<Assignment>,
     /// The number of the author's newest revision.
     newest: u32,
@@ -84,7 +83,7 @@ pub(crate) struct Verified<'a> {
 /// The inputs for the fence sidecar of a workload's pods.
 pub(crate) struct Fence<'a> {
     pub(crate) image: &'a FenceImage,
-    /// This member's key, which answers the fences.
+    /// The public key with which the fence verifies this member's answers.
     pub(crate) key: PublicKey,
 }
 
@@ -112,12 +111,12 @@ impl<'a> Verified<'a> {
         &self.written
     }
 
-    /// Each manifest with this member's overrides, beside the manifest as it was written, by which all members know it.
+    /// Each manifest with this member's overrides, paired with the manifest as written, which identifies it in all members.
     pub(crate) fn manifests(&self) -> impl Iterator<Item = (&Manifest, &Manifest)> {
         self.spec().manifests.iter().zip(&self.written.manifests)
     }
 
-    /// The manifests that its data driver and its source add.
+    /// The manifests that Hanse adds for the workload's data driver and source.
     pub(crate) fn added(&self) -> &[Manifest] {
         &self.added
     }
@@ -127,7 +126,7 @@ impl<'a> Verified<'a> {
         &self.consent
     }
 
-    /// Whether the workload has another namespace here, and the name reaches its pods.
+    /// Whether the workload has another namespace here, and its pods depend on the original name.
     pub(crate) fn is_harmfully_renamed(&self) -> bool {
         let own = self.key.namespace.as_str();
         self.consent.namespace != own && !self.spec().bound_to_namespace(own).is_empty()
@@ -148,14 +147,14 @@ impl<'a> Verified<'a> {
         self.image_without_user.is_some()
     }
 
-    /// Takes the default user off Hanse's containers in `object`, if the cluster's admission assigns their user.
+    /// Removes the default user from Hanse's containers in `object`, if the cluster's admission assigns their user.
     pub(crate) fn leave_users(&self, object: &mut serde_json::Value) {
         if let Some(image) = self.image_without_user {
             leave_users_to_cluster(object, image);
         }
     }
 
-    /// The workload in this member, without the password of its followers. `None` without a role or without fences.
+    /// Returns the data driver's view of the workload in this member, without the password of its followers. `None` without a role or without fences.
     pub(crate) fn site(&self) -> Option<Site<'_>> {
         let fence = self.fence.as_ref()?;
         Some(Site {
@@ -168,17 +167,17 @@ impl<'a> Verified<'a> {
         })
     }
 
-    /// Whether its objects are to be here and run nothing: it is suspended, or only ready to take over.
+    /// Whether the workload's objects must exist here without pods: the workload is suspended, or this member is a standby.
     pub(crate) fn is_idle(&self) -> bool {
         self.written.suspend || self.placement.prepared
     }
 
-    /// Whether it must never run twice.
+    /// Whether the workload must never run twice.
     pub(crate) fn is_single(&self) -> bool {
         self.written.placement.mode == Mode::Single
     }
 
-    /// Whether it must not run here while this member's lease is over.
+    /// Whether the workload must not run here while this member's lease is over.
     pub(crate) fn stops_with_lease(&self) -> bool {
         self.written.stops_with_lease()
     }
@@ -206,7 +205,7 @@ impl<'a> Verified<'a> {
             .filter(|_| !is_on(Mutation::CheckRevision))
     }
 
-    /// Whether this revision may still be rolled back, or is the result of a rollback. Nobody has then asked to delete a claim.
+    /// Whether this revision may still be rolled back, or is the result of a rollback. Nobody has then asked to delete a PVC.
     pub(crate) fn is_unsettled(&self) -> bool {
         self.assignment
             .is_some_and(|given| given.stable != self.newest)
@@ -223,17 +222,17 @@ impl<'a> Verified<'a> {
         stable.filter(|stable| *stable != self.written.revision())
     }
 
-    /// Sets the record of a guest that its inventory gets.
+    /// Sets the usage and the notice of a guest in its inventory.
     pub(crate) fn set_stay(&mut self, stay: Stay) {
         self.inventory.get_or_insert_default().stay = stay;
     }
 
-    /// Sets the record of a source that its inventory gets.
+    /// Sets the observed objects of a source in the workload's inventory.
     pub(crate) fn set_observed(&mut self, observed: Observed) {
         self.inventory.get_or_insert_default().source = Some(observed.into());
     }
 
-    /// Adds entries to its inventory.
+    /// Adds entries to the workload's inventory.
     pub(crate) fn add_entries(&mut self, entries: Vec<(ObjectId, Entry)>) {
         self.inventory
             .get_or_insert_default()
@@ -269,7 +268,7 @@ impl<'a> Verified<'a> {
         inventory.bundle.clone_from(&self.written.bundle);
         inventory.federation = Some(self.federation);
         inventory.has_assigned_users = self.has_assigned_users();
-        // From the level of certificates on, the command of another key counts only as the current version.
+        // From `Level::TRUST` on, a command signed with another key is accepted only as the current version.
         if self.is_strict {
             inventory.signed.clear();
         }
@@ -338,7 +337,7 @@ pub(crate) enum Refusal {
     Stale { given: Epoch, applied: Epoch },
 }
 
-/// Every check that a host makes by itself, independently of the plan.
+/// Runs every check that a host makes by itself, independently of the plan.
 pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
     let signed = proven_spec(&asked)?;
     let (newest, has_choice) = (
@@ -440,7 +439,7 @@ pub(crate) fn verify(asked: Dereferenced<'_>) -> Result<Verified<'_>, Refusal> {
     })
 }
 
-/// A workload that an earlier release has applied keeps its users.
+/// Returns the operator's image if Hanse's containers leave their user to the cluster's admission. A workload that was already applied, also by an earlier release, keeps its users.
 fn image_without_user<'a>(asked: &Dereferenced<'a>) -> Option<&'a str> {
     let applied = asked
         .inventory
@@ -453,7 +452,7 @@ fn image_without_user<'a>(asked: &Dereferenced<'a>) -> Option<&'a str> {
         .map(|fence| fence.image.as_str())
 }
 
-/// This host's terms, if the host and the specification admit each other.
+/// Returns this host's terms, if the host's grants allow the workload and its spec allows this host.
 fn consent_of_host(asked: &Dereferenced<'_>, spec: &WorkloadSpec) -> Result<Consent, Refusal> {
     let (key, owner, jurisdiction) = (asked.key, asked.owner, &asked.attributes.jurisdiction);
     spec.check_as_host(&key.namespace)?;
@@ -485,7 +484,7 @@ fn at_due_revision(
     spec.ok_or(Refusal::UnknownRevision(revision))
 }
 
-/// The role for the data. Only a placement that runs is the primary.
+/// Returns this member's role for `spec.data`. Only a placement that runs is the primary.
 fn role_of(placement: &AssignedPlacement, is_trial: bool) -> Option<Role> {
     match (placement.role, placement.prepared) {
         (None, false) if is_trial => Some(Role::Primary),
@@ -540,7 +539,7 @@ fn proven_spec(asked: &Dereferenced<'_>) -> Result<WorkloadSpec, Refusal> {
             claimed: key.owner.clone(),
         });
     }
-    // From that level on the author may have rotated its key, and `knows_author` decides.
+    // From `Level::TRUST` on the author may have rotated its key, and `knows_author` decides.
     if row.key != placement.proof.issuer && slice.federation.level < Level::TRUST {
         return Err(Refusal::ForeignKey(author.clone()));
     }

@@ -25,10 +25,10 @@ const GROUP: &str = "hanse.dev:appliers";
 /// How long the RBAC cache of an API server may take to see a `RoleBinding`.
 const CACHE_LAG: Duration = Duration::from_secs(2);
 
-/// Bounds the memory for namespaces that are gone.
+/// How long a namespace stays in the cache. Bounds the memory used for deleted namespaces.
 const FORGET_AFTER: Duration = Duration::from_mins(10);
 
-/// Turns a request into a request of the applier of `namespace`.
+/// Adds the headers with which a request impersonates the applier `ServiceAccount` of `namespace`.
 pub(crate) fn impersonate(
     headers: &mut HeaderMap,
     namespace: &str,
@@ -91,7 +91,7 @@ async fn bind(client: &Client, namespace: &str, role: &str) -> Result<RoleBindin
         "subjects": [{"kind": "ServiceAccount", "name": APPLIER, "namespace": namespace}],
     }));
     match bounded(api.patch(APPLIER, &applying(), &binding)).await {
-        // A Helm release of another name left it, and `roleRef` is immutable.
+        // A Helm release with another name left this RoleBinding behind, and `roleRef` is immutable.
         Err(CallError::Immutable { message } | CallError::Refused { code: 422, message })
             if message.starts_with("roleRef") =>
         {

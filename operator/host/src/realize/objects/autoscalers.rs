@@ -1,6 +1,6 @@
 //! The objects that a `HorizontalPodAutoscaler` of this cluster scales. KEDA makes an HPA for each `ScaledObject`.
 //!
-//! The watch starts when a count is first found to be set through the `scale` subresource.
+//! The watch starts when a replica count is first found to be set through the `scale` subresource.
 
 use std::collections::BTreeSet;
 
@@ -18,20 +18,20 @@ use tokio_util::sync::CancellationToken;
 
 use super::{id::ObjectId, live::Live, owned::scaled_by};
 
-/// How long changes of autoscalers are collected. Each writes its status every few seconds.
+/// The debounce time for changes of autoscalers. Each autoscaler writes its status every few seconds.
 const COLLECT: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 pub(crate) struct Autoscalers {
     needed: Notify,
-    /// `None` until the first list is complete.
+    /// The objects that an autoscaler targets; `None` until the first list is complete.
     targets: Mutex<Option<BTreeSet<ObjectId>>>,
-    /// The objects that were asked about before that.
+    /// The objects that were assumed to have an autoscaler before the first list was complete.
     assumed: Mutex<BTreeSet<ObjectId>>,
 }
 
 impl Autoscalers {
-    /// The field manager of the autoscaler that has set the count of an object. `managedFields` outlive an autoscaler.
+    /// The field manager of the autoscaler that has set the replica count of an object. `managedFields` outlive an autoscaler.
     pub(crate) fn manager_of<'a>(
         &self,
         id: &ObjectId,
@@ -41,7 +41,7 @@ impl Autoscalers {
         scaled_by(live, path).filter(|_| self.may_scale(id))
     }
 
-    /// Whether an autoscaler names this object, or that is not known yet.
+    /// Whether an autoscaler targets this object. Also true until the first list of autoscalers is complete.
     fn may_scale(&self, id: &ObjectId) -> bool {
         let targets = self.targets.lock();
         if let Some(targets) = &*targets {
@@ -52,7 +52,7 @@ impl Autoscalers {
         true
     }
 
-    /// Marks the workloads whose objects get or lose an autoscaler. Runs until it is dropped.
+    /// Queues a round for each workload whose objects gain or lose an autoscaler. Runs until the future is dropped.
     pub(crate) async fn follow(&self, client: &Client, live: &Live, stop: &CancellationToken) {
         self.needed.notified().await;
         let watched: Watched<HorizontalPodAutoscaler> = Watched::default();

@@ -1,4 +1,4 @@
-//! Closes and opens the [`Hold`] of a source.
+//! Closes and opens the [`Hold`] of a source: the admission policy that denies the application's pods while it may run in another member.
 
 use std::{collections::BTreeSet, ops::ControlFlow};
 
@@ -20,19 +20,19 @@ use super::{Actor, Objects, Write, id::ObjectId};
 const NO_POLICY: &str = "the admission policy that holds its pods; if that lasts, check the chart value `rbac.sources`, and restart \
     an API server that has seen the policy's binding deleted";
 
-/// The key in the `ConfigMap` of a hold during which this member was a standby.
+/// The key in the `ConfigMap` of a hold that records that this member was a standby while the hold was closed.
 const FOLLOWED: &str = "followed";
 
 /// The key in the `ConfigMap` of a hold whose pods get fences, whether it is open or closed.
 pub(crate) const FENCED: &str = "fenced";
 
-/// The key in the `ConfigMap` with the claims that no pod of the application may mount, whether the hold is open or closed.
+/// The key in the `ConfigMap` that lists the PVCs that no pod of the application may mount, whether the hold is open or closed.
 const LOST: &str = "lost";
 
-/// The key in the `ConfigMap` of a closed hold with the running Jobs of hooks and of custom objects.
+/// The key in the `ConfigMap` of a closed hold that lists the running Jobs of hooks and of custom objects.
 const JOBS: &str = "jobs";
 
-/// The hold of one workload. Each method that returns `Some` names the cause of a wait.
+/// The hold of one workload. If a method returns `Some`, the string says what the caller must wait for.
 pub(crate) struct Holder<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) objects: &'a Objects,
@@ -41,7 +41,7 @@ pub(crate) struct Holder<'a> {
     pub(crate) hold: &'a Hold,
     /// Whether the workload asks for fences.
     pub(crate) has_fences: bool,
-    /// The claims that were deleted or replaced.
+    /// The PVCs that were deleted or replaced.
     pub(crate) lost: &'a BTreeSet<String>,
 }
 
@@ -86,7 +86,7 @@ impl Holder<'_> {
         })
     }
 
-    /// The names of the Jobs of the release's hooks and custom objects. The policy cannot tell these Jobs from their pods.
+    /// The names of the Jobs of the release's hooks and custom objects. The admission policy cannot recognize these Jobs from their pods alone.
     async fn task_jobs(&self) -> Result<Vec<String>, CallError> {
         let of = GroupKind {
             group: "batch".to_owned(),
@@ -104,7 +104,7 @@ impl Holder<'_> {
             .visit(&kind, self.namespace, ListParams::default(), collect)
             .await
         {
-            // The chart's values may leave Jobs out, and the hold has to close all the same.
+            // The chart's values may grant no RBAC permission for Jobs, and the hold has to close anyway.
             Err(error) if !error.lacks_rights() => Err(error),
             Ok(_) | Err(_) => Ok(names),
         }
@@ -127,8 +127,7 @@ impl Holder<'_> {
         }
     }
 
-    /// Admits the application's pods, and has their controllers try again at once. Volumes that have followed wait for the mover's last
-    /// restore.
+    /// Admits the application's pods, and makes their controllers retry at once. If the volumes have followed another primary, the hold stays closed until the mover's last restore is done.
     pub(crate) async fn open(&self, is_restored: bool) -> Result<Option<String>, CallError> {
         let found = self.config_map().await?.unwrap_or_default();
         if found["wasClosed"] != "true" || found[FOLLOWED] == "true" && !is_restored {
@@ -154,7 +153,7 @@ impl Holder<'_> {
         self.wake(|set| is_wake_due(set, now_ms)).await
     }
 
-    /// Ends the backoff of each `ReplicaSet` and `StatefulSet` of the application that is due.
+    /// Ends the backoff of each `ReplicaSet` and `StatefulSet` of the application that matches `is_due`.
     async fn wake(&self, is_due: impl Fn(&Value) -> bool) -> Result<(), CallError> {
         let (client, all) = (&self.cluster.client, ListParams::default());
         let replica_sets =
@@ -187,7 +186,7 @@ impl Holder<'_> {
             .is_some_and(|found| found[FENCED] == "true"))
     }
 
-    /// Has the webhook add fences and the policy require them, or ends both. The hold stays open or closed.
+    /// Sets whether the webhook adds fences to pods and the admission policy requires them. The hold stays open or closed.
     pub(crate) async fn require_fences(&self, is_fenced: bool) -> Result<(), CallError> {
         let Some(found) = self.objects.get(&self.id(), "v1").await? else {
             return Ok(());
@@ -208,7 +207,7 @@ impl Holder<'_> {
         if wanted["data"] == *data {
             return Ok(());
         }
-        // The end of the lease may have closed it meanwhile.
+        // The end of the lease may have closed the hold meanwhile.
         wanted["metadata"]["resourceVersion"] = json!(found.metadata.resource_version);
         self.put(&wanted).await
     }
@@ -242,7 +241,7 @@ impl Holder<'_> {
         Ok(found.is_some_and(|found| found[FOLLOWED] == "true"))
     }
 
-    /// The owner reference by which an object goes with the hold, and is adopted by no other controller.
+    /// Returns an owner reference to the hold's `ConfigMap`. An object with this reference is garbage-collected with the hold, and no other controller adopts it.
     pub(crate) async fn as_owner(&self) -> Result<Value, CallError> {
         let id = self.id();
         let found = self.objects.get(&id, "v1").await?;
@@ -301,7 +300,7 @@ impl Holder<'_> {
         written.await.map(drop)
     }
 
-    /// The pod as the API server would create it.
+    /// Creates `pod` as a dry run, and returns it as the API server would store it.
     pub(crate) async fn try_pod(&self, pod: &Value) -> Result<Value, CallError> {
         let (id, actor) = (
             ObjectId::of_object(self.namespace, pod),
@@ -312,7 +311,7 @@ impl Holder<'_> {
             .await
     }
 
-    /// Whether the policy denies a dry run of `pod`. Another refusal, as by a quota, comes after the policy.
+    /// Whether the policy denies a dry run of `pod`. Other checks, such as a quota, run after the policy, so their refusal counts as not denied.
     async fn denies(&self, pod: &Value) -> Result<bool, CallError> {
         match self.try_pod(pod).await {
             Err(error) if error.to_string().contains(HELD) => Ok(true),

@@ -5,7 +5,7 @@ use std::fmt;
 use hanse_core::workload::{GroupKind, Manifest, ManifestId};
 use serde::{Deserialize, Serialize};
 
-/// One object in this cluster. Its version is only a way to write it, and not part of its identity.
+/// The identity of an object in this cluster. The API version is not part of the identity.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ObjectId {
@@ -29,7 +29,7 @@ impl ObjectId {
         }
     }
 
-    /// The id of a whole object in `namespace`.
+    /// The id of a JSON object in `namespace`.
     pub(crate) fn of_object(namespace: &str, object: &serde_json::Value) -> Self {
         let GroupKind { group, kind } = GroupKind::of(object);
         let name = object["metadata"]["name"].as_str().unwrap_or_default();
@@ -45,7 +45,7 @@ impl ObjectId {
         }
     }
 
-    /// The manifest that this object is of.
+    /// The id of this object's manifest.
     pub(crate) fn manifest(&self) -> ManifestId {
         ManifestId {
             group_kind: self.group_kind(),
@@ -60,7 +60,7 @@ impl ObjectId {
         }
     }
 
-    /// Whether it is of this kind of Kubernetes itself.
+    /// Whether the object has this API group and kind.
     pub(crate) fn is(&self, group: &str, kind: &str) -> bool {
         self.group == group && self.kind == kind
     }

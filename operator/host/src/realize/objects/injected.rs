@@ -1,4 +1,4 @@
-//! Fields that a manifest has a placeholder in and another controller fills: CA bundles, empty keys of a Secret, pull secrets. Pure.
+//! Preserves the fields in which a manifest has a placeholder that another controller fills: CA bundles, empty keys of a Secret, pull secrets. Pure.
 
 use hanse_crds::names;
 use serde_json::{Value, json};
@@ -8,12 +8,12 @@ use super::{
     owned::{is_applied, is_taken_over},
 };
 
-/// Whether `object` has such a field.
+/// Whether `object` has a field that another controller may fill.
 pub(crate) fn has_placeholder(id: &ObjectId, object: &Value) -> bool {
     !placeholders(id, object).is_empty() || has_pull_secrets(id, object)
 }
 
-/// Changes `object` so that applying it keeps the values that were injected into `live`, which is null if there is none.
+/// Changes `object` so that applying it keeps the values that were injected into `live`, which is null if the object does not exist.
 pub(crate) fn keep(id: &ObjectId, object: &mut Value, live: &Value) {
     for Placeholder {
         parent,
@@ -41,10 +41,10 @@ pub(crate) fn is_merged(id: &ObjectId, conflict: &str) -> bool {
 }
 
 struct Placeholder {
-    /// The JSON pointer of the object that has it.
+    /// The JSON pointer of the JSON object that contains the field.
     parent: String,
     name: String,
-    /// Its JSON pointer in `FieldsV1`.
+    /// The field's JSON pointer in `FieldsV1`.
     field: String,
 }
 
@@ -107,7 +107,7 @@ fn has_pull_secrets(id: &ObjectId, object: &Value) -> bool {
     id.is("", "ServiceAccount") && object["imagePullSecrets"].is_array()
 }
 
-/// The list is atomic, so it is applied with the injected names. An annotation tells them from names that left the manifest.
+/// `imagePullSecrets` is an atomic list, so it is applied together with the injected names. An annotation distinguishes them from names that were removed from the manifest.
 fn keep_pull_secrets(account: &mut Value, live: &Value) {
     let names_in = |account: &Value| -> Vec<String> {
         let secrets = account["imagePullSecrets"].as_array().into_iter().flatten();

@@ -50,7 +50,7 @@ impl<'a> Inventories<'a> {
         self.read(key, Clone::clone)
     }
 
-    /// Whether the workload has an inventory with this property.
+    /// Whether the workload has an inventory for which `property` is true.
     pub(crate) fn has(&self, key: &WorkloadKey, property: impl Fn(&Inventory) -> bool) -> bool {
         self.read(key, property) == Some(true)
     }
@@ -75,7 +75,7 @@ impl<'a> Inventories<'a> {
             .unwrap_or_default()
     }
 
-    /// The objects that Hanse applied for a workload, as the watches have them.
+    /// The objects that Hanse applied for a workload, from the watch cache.
     pub(crate) fn live_objects(&self, key: &WorkloadKey, live: &Live) -> Vec<serde_json::Value> {
         let ids = self.marked(key).into_iter();
         ids.filter(|(id, _)| live.is_of(id, key))
@@ -112,7 +112,7 @@ impl<'a> Inventories<'a> {
     ) -> Result<(), CallError> {
         let mut inventory = match self.lock().get_mut(key) {
             Some(outdated) if outdated.needs_migration => {
-                // Before any call that may fail: a `Single` has to stop with the lease in any case.
+                // This comes before any call that may fail: a `Single` has to stop with the lease in any case.
                 if let Some(Ok(Command::PutWorkload { spec, .. })) =
                     placement.map(|placement| placement.proof.read())
                 {
@@ -135,7 +135,7 @@ impl<'a> Inventories<'a> {
         if let Some(known) = self.lock().get(key) {
             return Ok(Some(known.clone()));
         }
-        // Another operator of this member may have applied it.
+        // Another operator of this member may have applied the workload.
         if let Some(found) = inventory::find(self.cluster, key).await? {
             self.lock().insert(key.clone(), found.clone());
             return Ok(Some(found));
@@ -145,7 +145,7 @@ impl<'a> Inventories<'a> {
             marked::find(self.objects, is_unknown).await.map(Mutex::new)
         };
         let unlisted = self.unlisted.get_or_try_init(find).await?;
-        // These may be objects that a confirmed removal has retained. Among the inventories they would look like a stray.
+        // These may be objects that a confirmed removal has retained. In the cache of inventories they would look like a stray: a workload with objects and no placement.
         Ok(unlisted.lock().get(key).cloned())
     }
 

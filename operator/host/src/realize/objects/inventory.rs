@@ -1,8 +1,6 @@
-//! The list of the objects that were applied in this cluster for a workload. It outlives this process and its volume.
+//! The list of the objects that were applied in this cluster for a workload. The list outlives this process and its volume.
 //!
-//! One `ConfigMap` per placement in the operator's namespace. It is written *before* objects are applied, with the
-//! union of old and new, and trimmed after the objects that are no longer wanted are gone: at any moment it names at
-//! least every object that may exist. The epoch in it is the fence against an older plan.
+//! Each placement has one `ConfigMap` in the operator's namespace. The `ConfigMap` is written *before* objects are applied, with the union of the old and the new objects, and trimmed after the objects that are no longer wanted are gone: at any moment it names at least every object that may exist. Its epoch is the fencing token that keeps an older plan from being applied.
 
 mod format1;
 #[cfg(test)]
@@ -39,10 +37,10 @@ pub(crate) use self::format1::migrate;
 pub(crate) struct Inventory {
     /// The last epoch applied.
     pub(crate) epoch: Epoch,
-    /// The federation that decided it; `None` if that was not noted yet.
+    /// The federation that decided `epoch`; `None` if it was not recorded yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) federation: Option<FederationId>,
-    /// The number of each author's last command that was applied, so that a leader cannot go back to an earlier command.
+    /// The sequence number of each author's last command that was applied, so that a leader cannot go back to an earlier command.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) signed: BTreeMap<PublicKey, u64>,
     /// Every object that may exist.
@@ -52,13 +50,13 @@ pub(crate) struct Inventory {
     /// count as adopted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) stopped: BTreeSet<ObjectId>,
-    /// The claims, objects with claim templates and `CronJob`s that are idle here while another host runs their pods.
+    /// The PVCs, objects with PVC templates and `CronJob`s that are idle here while another host runs their pods.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) elsewhere: BTreeSet<ObjectId>,
-    /// Claims that existed when the workload started here, each with the generation in which that is reported.
+    /// The PVCs that already existed when the workload started here, each with the generation in which this is reported.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) old_claims: BTreeMap<String, Generation>,
-    /// The ties of the workload, which its removal needs too.
+    /// The workload's links to the other workloads of its chart. The removal needs them too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) bundle: Option<Box<Bundle>>,
     /// The namespace that Hanse made for a guest, if any.
@@ -97,51 +95,50 @@ pub(crate) struct Inventory {
     /// The object that stores the ACME challenges of each host name, by that name without a wildcard label.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) challenge_stores: BTreeMap<String, ObjectId>,
-    /// Whether Hanse's containers leave their user to the cluster's admission. Another user could not open the existing files, so the
-    /// first round decides.
+    /// Whether Hanse's containers leave their user to the cluster's admission. The first round decides this for good, because another user could not open the existing files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_assigned_users: bool,
-    /// Whether it is stored in format 1, so that its objects may still have the marks of that format.
+    /// Whether the inventory is stored in format 1, so that its objects may still have the marks of that format.
     #[serde(skip)]
     pub(crate) needs_migration: bool,
 }
 
-/// The objects of a source. They get Hanse's labels and no annotation, so nothing that deletes, stops or applies takes them for its own.
+/// The objects of a source. They get Hanse's labels and no annotation, so the code that deletes, stops or applies objects does not treat them as Hanse's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Observed {
     pub(crate) namespace: String,
-    /// The objects with a health or an address, each with its version.
+    /// The objects that have a health status or an address, each with its API version.
     pub(crate) objects: Vec<(ObjectId, String)>,
     /// Whether the workload is to run here.
     pub(crate) runs: bool,
-    /// The pods of a `Single`.
+    /// The hold that covers the pods of a `Single`.
     pub(crate) hold: Option<Hold>,
-    /// The additions to these pods, if they get fences. The webhook of either operator reads them here.
+    /// The additions that the webhook makes to the held pods, if they get fences. The webhook of either operator reads them here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) admission: Option<Admission>,
-    /// The `Cluster` of its data driver, with the additions that the webhook gives that object when its tool creates it again.
+    /// The `Cluster` of the workload's data driver, with the additions that the webhook gives that object when its tool creates it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) database: Option<(ObjectId, DatabaseSetup)>,
-    /// The claims whose data is copied.
+    /// The PVCs whose data is copied.
     #[serde(default, skip_serializing_if = "KnownClaims::is_empty")]
     pub(crate) claims: KnownClaims,
 }
 
-/// The claims and Secrets that stay for a time after the deletion of their workload.
+/// The PVCs and Secrets that stay for a time after the deletion of their workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Kept {
     pub(crate) namespace: String,
-    /// The claims, as they were at the deletion.
+    /// The workload's PVCs, as they were at the deletion.
     pub(crate) claims: BTreeSet<String>,
-    /// The claims among them that the garbage collector would have deleted with their `StatefulSet` or database.
+    /// The PVCs in `claims` that the garbage collector would have deleted with their `StatefulSet` or database.
     pub(crate) owned_claims: BTreeSet<String>,
     /// Whether the workload's other objects are gone, and the kept objects have their annotation.
     pub(crate) is_settled: bool,
 }
 
-/// The result of the first restart of a source's pods.
+/// The result of the first restart of a source's pods with fences.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum FenceTrial {
@@ -154,13 +151,13 @@ pub(crate) enum FenceTrial {
     },
 }
 
-/// This member's part in a tenure. An operator without a lease believes only this record, because its slice may be old.
+/// This member's part in a tenure, under which a `Single` keeps running after its host's lease has ended. An operator without a lease trusts only this record, because its slice may be old.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Permit {
-    /// The terms of a host, with their epoch.
+    /// The terms on which this member runs the workload without a lease, with their epoch.
     pub terms: Option<(Epoch, Terms)>,
-    /// Whether this member follows. Its database then takes no writes, and needs no lease.
+    /// Whether this member is a follower. Its database then takes no writes, and needs no lease.
     pub follows: bool,
     /// The namespace of the pods, if they have fences.
     pub(crate) fenced_in: Option<String>,
@@ -185,8 +182,7 @@ impl Inventory {
         }
     }
 
-    /// Forgets the numbers of commands if another ledger than that of `federation` has given them. A ledger that was founded anew, or went on
-    /// without a majority of its voters, may lack the last commands, and gives their numbers again.
+    /// Forgets the authors' sequence numbers if they come from another ledger than that of `federation`. A ledger that was founded anew, or continued without a majority of its voters, may lack the last commands and reuse their numbers.
     pub(crate) fn forget_numbers_of_others(&mut self, federation: &FederationView) {
         let began = federation
             .succession
@@ -237,10 +233,10 @@ impl Inventory {
                 .is_some_and(|source| source.hold.is_some())
     }
 
-    /// The objects with Hanse's marks, each with where it has its replicas if it scales.
+    /// The objects with Hanse's marks, each with the path of its replica count if it scales.
     pub(crate) fn marked(&self) -> Vec<(ObjectId, ScalePath)> {
         let made = self.objects.iter().filter(|(id, entry)| {
-            // A Namespace that existed before has none.
+            // A Namespace that existed before has no marks.
             entry.made || !id.is("", "Namespace")
         });
         let observed = self
@@ -256,21 +252,21 @@ impl Inventory {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Entry {
-    /// The version it was written in, such as `v1`.
+    /// The API version that the object was written in, such as `v1`.
     pub(crate) version: String,
-    /// The wave it was applied in; the last is removed first.
+    /// The wave that the object was applied in; the last wave is removed first.
     pub(crate) wave: u8,
     /// Whether Hanse made the object. An adopted object is never deleted, except to stop it with the lease.
     pub(crate) made: bool,
-    /// How it is stopped when this member's lease ends; `None` if it may run on or runs nothing.
+    /// How the object is stopped when this member's lease ends; `None` if it may keep running or runs nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stop: Option<Stop>,
-    /// Where it has its replicas, if it scales.
+    /// The path of the object's replica count, if it scales.
     #[serde(default, skip_serializing_if = "ScalePath::is_usual")]
     pub(crate) scale: ScalePath,
 }
 
-/// A map by [`ObjectId`] as a list, because a key of JSON is a string.
+/// Serializes a map keyed by [`ObjectId`] as a list, because JSON keys must be strings.
 mod listed {
     use std::collections::BTreeMap;
 
@@ -310,12 +306,12 @@ mod listed {
 const WORKLOAD: &str = "workload";
 const INVENTORY: &str = "inventory";
 
-/// The inventories of one page of a list.
+/// The page size for listing inventories.
 const PAGE: u32 = 500;
 
 type Inventories = BTreeMap<WorkloadKey, Inventory>;
 
-/// Every inventory in this cluster that can be read, and an error if one cannot: its objects would never be removed.
+/// Returns every readable inventory in this cluster, and also an error if an inventory is unreadable: its objects would never be removed.
 pub(crate) async fn list(
     cluster: &Cluster,
 ) -> Result<(Inventories, Result<(), CallError>), CallError> {
@@ -345,7 +341,7 @@ pub(crate) async fn find(
     find_in(&api(cluster), key).await
 }
 
-/// The same with the `ConfigMap`s of the operator's namespace.
+/// Like [`find`], with `maps` as the API for the `ConfigMap`s of the operator's namespace.
 pub(crate) async fn find_in(
     maps: &Api<ConfigMap>,
     key: &WorkloadKey,
@@ -411,7 +407,7 @@ fn api(cluster: &Cluster) -> Api<ConfigMap> {
     Api::namespaced(cluster.client.clone(), &cluster.namespace)
 }
 
-/// The name contains the id of the key, because a key can be longer than a name.
+/// Returns the name of the inventory's `ConfigMap`. It contains the short id of `key`, because a key can be longer than an object name.
 fn name(key: &WorkloadKey) -> String {
     format!("hanse-{}", key.id())
 }

@@ -12,13 +12,13 @@ use kube::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// A change of the limits reaches the next round after this time.
+/// How long the limits of a namespace are cached.
 const FRESH: Duration = Duration::from_secs(10);
 
 /// The most objects of each kind that are read in one namespace.
 const MAX_OBJECTS: u32 = 100;
 
-/// The limits that were just read, by namespace.
+/// The cache of limits, by namespace.
 #[derive(Default)]
 pub(crate) struct KnownLimits(Mutex<BTreeMap<String, (Instant, NamespaceLimits)>>);
 
@@ -40,7 +40,7 @@ impl KnownLimits {
     }
 }
 
-/// An operator that may not list a kind takes the namespace to have no such object.
+/// Reads the limits of `namespace`. If the operator may not list a kind, it assumes that the namespace has no object of that kind.
 pub(crate) async fn read(client: &Client, namespace: &str) -> Result<NamespaceLimits, CallError> {
     let (mut limits, some) = (
         NamespaceLimits::default(),

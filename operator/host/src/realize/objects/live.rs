@@ -1,7 +1,6 @@
-//! The objects that carry Hanse's marks, as this cluster's API server has them: one watch per kind, started on demand.
+//! The watch cache of the objects that carry Hanse's marks: one watch per kind, started on demand.
 //!
-//! A change marks the workload of the object. An object that was deleted is remembered as gone, so that the next round
-//! applies it again. While the API server cannot be reached the last known objects stay.
+//! A change to an object queues a round for its workload. An object that was deleted is remembered as gone, so that the next round applies it again. While the API server cannot be reached the last known objects stay.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -45,19 +44,18 @@ pub(crate) struct Live {
     agenda: Agenda<WorkloadKey>,
     objects: Arc<Mutex<BTreeMap<ObjectId, (WorkloadKey, State)>>>,
     watched: Arc<Mutex<BTreeSet<GroupKind>>>,
-    /// The objects that were seen to have ended by themselves. A Job can be deleted by its time to live before a round sees it.
-    /// Each with the hash of its manifest: another object may have taken its name.
+    /// The objects that were seen to have completed or failed. A Job's TTL can delete it before a round sees it. Each entry has the hash of the object's manifest, because another object may have taken the name.
     ended: Arc<Mutex<BTreeMap<ObjectId, (End, Digest)>>>,
     /// The workloads whose source is this member.
     pub(crate) sources: Arc<Mutex<BTreeSet<WorkloadKey>>>,
     stop: CancellationToken,
 }
 
-/// The newest knowledge about an object.
+/// The latest known state of an object.
 #[derive(Debug)]
 enum State {
     Present(Seen),
-    /// The object was there and is gone, with the revision of its deletion if the watch has shown the deletion.
+    /// The object was deleted. Holds the `resourceVersion` of the deletion, if the watch has shown it.
     Gone(Option<u64>),
 }
 
@@ -73,7 +71,7 @@ impl State {
         self.present().is_none()
     }
 
-    /// Whether `seen` adds nothing to this state. A watch's events are in order, but an answer can arrive after the event of a later deletion.
+    /// Whether `seen` adds nothing to this state. A watch's events are in order, but the response to a call can arrive after the event of a later deletion.
     fn outdates(&self, seen: &Seen, origin: Origin) -> bool {
         match self {
             Self::Present(known) => !seen.is_newer(known),
@@ -92,10 +90,10 @@ enum Origin {
     Answer,
 }
 
-/// An object as text: as a tree of values it takes several times the memory.
+/// An object serialized as JSON text, because a parsed `Value` takes several times the memory.
 #[derive(Debug)]
 struct Seen {
-    /// The API server's count of writes when it wrote this; `None` where it is no number.
+    /// The object's `resourceVersion`; `None` if it is not a number.
     revision: Option<u64>,
     text: Box<str>,
 }
@@ -109,7 +107,7 @@ impl Seen {
         }
     }
 
-    /// Whether it was written after `other`, as far as their revisions tell.
+    /// Whether this object was written after `other`. Also true if either revision is unknown.
     fn is_newer(&self, other: &Self) -> bool {
         let both = self.revision.zip(other.revision);
         both.is_none_or(|(own, other)| own > other)
@@ -166,7 +164,7 @@ impl Live {
         self.ended.lock().get(id).cloned()
     }
 
-    /// Marks the workload of an object for a round.
+    /// Queues a round for the workload of an object.
     pub(crate) fn mark(&self, id: &ObjectId) {
         if let Some((key, _)) = self.objects.lock().get(id) {
             self.agenda.mark(key.clone());
@@ -184,7 +182,7 @@ impl Live {
         objects.retain(|_, (key, object)| !object.is_gone() || is_placed(key));
     }
 
-    /// Starts a watch for each kind that is not watched yet, in the version beside the kind.
+    /// Starts a watch for each kind that is not watched yet, in the given API version.
     pub(crate) fn watch(&self, kinds: Vec<(GroupKind, String)>) {
         for (kind, version) in kinds {
             if self.watched.lock().insert(kind.clone()) {
@@ -200,7 +198,7 @@ impl Live {
         }
     }
 
-    /// Watches a kind in this version, and once that is no longer served in another one.
+    /// Watches a kind in this version, and once that is no longer served, in another version.
     async fn keep(&self, kind: GroupKind, version: String) {
         let mut failures = 0;
         loop {
@@ -217,7 +215,7 @@ impl Live {
         }
     }
 
-    /// Watches a kind until it is no longer served in this version. Returns whether it was at first.
+    /// Watches a kind until it is no longer served in this version. Returns whether the kind was listed successfully at least once.
     async fn follow(&self, kind: &GroupKind, resource: &ApiResource) -> bool {
         let version = &resource.version;
         let api: Api<DynamicObject> = Api::all_with(self.client.clone(), resource);
@@ -251,7 +249,7 @@ impl Live {
                 Err(_) => {}
             }
         }
-        // Kubernetes 1.33 lets an apply recreate an object while its CRD terminates, and sends no event when it goes with the CRD.
+        // Kubernetes 1.33 lets an apply recreate an object while its CRD terminates, and sends no event when the object is deleted with the CRD.
         let crds: Api<CustomResourceDefinition> = Api::all(self.client.clone());
         let name = format!("{}.{}", resource.plural, resource.group);
         if kind.is_custom() && matches!(optional(crds.get_metadata(&name)).await, Ok(None)) {
@@ -277,7 +275,7 @@ impl Live {
         self.store(id, key, value, Origin::Answer);
     }
 
-    /// Returns whether the object is new.
+    /// Caches `value`, unless the cached state is at least as new. Returns whether the cache changed.
     fn store(&self, id: &ObjectId, key: &WorkloadKey, value: &Value, origin: Origin) -> bool {
         let mut objects = self.objects.lock();
         let (known, seen) = (objects.get(id), Seen::of(value));
@@ -302,7 +300,7 @@ impl Live {
         true
     }
 
-    /// Takes over that an object is gone, which was last seen like this. Another one of its name may have been made since.
+    /// Records the deletion of an object whose last state was `last`. Keeps a newer object that was created with the same name since.
     fn deleted(&self, id: &ObjectId, last: Option<&Seen>) {
         let mut objects = self.objects.lock();
         let Some((key, object)) = objects.get_mut(id) else {

@@ -1,7 +1,6 @@
 //! The objects in this cluster that carry Hanse's marks and that no inventory names: somebody deleted the inventory.
 //!
-//! A removal must not be confirmed before they are gone. They are looked for once per process, the first time that
-//! a workload without a known inventory is to be removed. This process knows the objects that it applies itself.
+//! A removal must not be confirmed before they are gone. The search runs once per process, the first time that a workload without a known inventory is to be removed. This process knows the objects that it applies itself.
 
 use std::{collections::BTreeMap, ops::ControlFlow};
 
@@ -21,9 +20,9 @@ use super::{
     marks::workload_of,
 };
 
-/// An inventory for each workload that has marked objects here and for which `is_unknown`. Each object gets the default wave of its kind.
+/// Builds an inventory for each workload that has marked objects here and matches `is_unknown`. Each object gets the default wave of its kind.
 ///
-/// One list per kind. A kind that the operator may not list is left out: it may not have applied one either.
+/// Makes one list request per kind. Skips a kind that the operator may not list, because the operator may not apply objects of that kind either.
 pub(crate) async fn find(
     objects: &Objects,
     is_unknown: impl Fn(&WorkloadKey) -> bool,
@@ -75,7 +74,7 @@ fn add(inventory: &mut Inventory, kind: &Kind, metadata: ObjectMeta) {
         name: metadata.name.unwrap_or_default(),
     };
     if kind.namespaced {
-        // Only one that was made for a guest is removed with its last workload.
+        // Only a namespace that Hanse created for a guest is removed with its last workload.
         inventory.made_namespace = Some(id.namespace.clone());
     }
     let entry = Entry {

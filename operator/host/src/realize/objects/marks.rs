@@ -1,4 +1,4 @@
-//! The marks that show for which workload an object in this cluster was applied. Pure.
+//! The labels and annotations ("marks") that show for which workload an object in this cluster was applied. Pure.
 //!
 //! The annotation carries the whole key and identifies the workload of the object. The label carries a short id,
 //! because a label's value holds 63 characters and a name may have 253. Three more labels are for people to select by.
@@ -74,7 +74,7 @@ pub(crate) fn workload_of(metadata: &ObjectMeta) -> Option<WorkloadKey> {
     (*label == key.id()).then_some(key)
 }
 
-/// The workload whose source has this object, which has Hanse's labels and no annotation.
+/// Returns the workload that observes this object in its source. Such an object has Hanse's labels and no annotation.
 pub(crate) fn observer_of(metadata: &ObjectMeta) -> Option<WorkloadKey> {
     let label = |name: &str| metadata.labels.as_ref()?.get(name);
     let key = WorkloadKey {

@@ -21,11 +21,10 @@ pub(crate) fn fingerprint(object: &Value) -> Digest {
     Digest(Sha256::digest(owned.to_string()).into())
 }
 
-/// The length, in bytes, from which a value of a `ConfigMap` or a `Secret` is not kept.
+/// The length, in bytes, from which a value of a `ConfigMap` or a `Secret` is cached only as its hash.
 const HEAVY: usize = 16 * 1024;
 
-/// A `ConfigMap` or a `Secret` with digests in the place of its large values, so that it can be compared and need not be kept; any other
-/// object as it is.
+/// Replaces the large values of a `ConfigMap` or a `Secret` with their hashes, so that the values can be compared without being cached. Returns any other object unchanged.
 pub(crate) fn light(mut object: Value) -> Value {
     let is_data = object["apiVersion"] == "v1"
         && (object["kind"] == "ConfigMap" || object["kind"] == "Secret");
@@ -43,8 +42,7 @@ pub(crate) fn light(mut object: Value) -> Value {
     object
 }
 
-/// The controller that decides the replicas of this object, which it has at `path`, through its `scale` subresource, if
-/// there is one. A person with kubectl is none: a count set by hand is drift.
+/// Returns the controller that sets this object's replica count, at `path`, through the `scale` subresource. A person with kubectl is not a controller: a count set by hand is drift.
 pub(crate) fn scaled_by<'a>(object: &'a Value, path: &ScalePath) -> Option<&'a str> {
     let field = format!("/fieldsV1{}", path.managed_field());
     let scaling = managers(object)
@@ -71,8 +69,7 @@ const VERBS: [&str; 14] = [
     "taint",
 ];
 
-/// Whether the fields of this manager are drift: it is a person with kubectl, or Hanse itself when it scaled. A plugin of kubectl is a program
-/// like any other.
+/// Whether the fields of this manager are drift: the manager is a person with kubectl, or Hanse itself when it scaled. A plugin of kubectl is a program like any other.
 pub(crate) fn is_drift(manager: &str) -> bool {
     let verb = manager.strip_prefix("kubectl-");
     manager == names::FIELD_MANAGER
@@ -87,7 +84,7 @@ pub(crate) fn is_applied(object: &Value, field: &str) -> bool {
     })
 }
 
-/// Whether only other managers own it.
+/// Whether other managers own `field` and Hanse does not.
 pub(crate) fn is_taken_over(object: &Value, field: &str) -> bool {
     !is_applied(object, field)
         && managers(object).any(|entry| entry["fieldsV1"].pointer(field).is_some())
@@ -106,7 +103,7 @@ pub(crate) fn managers_beside<'a>(object: &'a Value, refusal: &str) -> BTreeSet<
             if !field.ends_with(']') {
                 path.pop();
             }
-            // All of `spec` is too wide to point at a manager.
+            // All of `spec` is too broad to identify a manager.
             (path.len() > 1).then_some(path)
         })
         .collect();
@@ -138,8 +135,7 @@ fn managers(object: &Value) -> impl Iterator<Item = &Value> {
     entries.and_then(Value::as_array).into_iter().flatten()
 }
 
-/// The part of `value` that `fields` names, in the notation of `FieldsV1`: `f:<name>` is a field, `k:<keys>` an item of a
-/// list by its keys, `v:<value>` an item by its value, `i:<index>` an item by its place; nothing below it means all of it.
+/// The part of `value` that `fields` names, in the notation of `FieldsV1`: `f:<name>` is a field, `k:<keys>` an item of a list by its keys, `v:<value>` an item by its value, `i:<index>` an item by its index; an entry without children means the whole value.
 fn project(value: &Value, fields: &Value) -> Value {
     let Some(fields) = fields.as_object() else {
         return Value::Null;

@@ -1,4 +1,4 @@
-//! The pods of a namespace, listed once for all its workloads, and less often the more pods there are.
+//! Caches the pods of a namespace for all its workloads. The more pods the namespace has, the less often they are listed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,15 +25,15 @@ use serde_json::json;
 use tokio::time::Instant;
 use tracing::debug;
 
-/// A list is used for this long, and for [`PER_POD`] more for each pod, up to [`LONGEST`].
+/// A list is cached for this long, and for [`PER_POD`] more for each pod, up to [`LONGEST`].
 const SHORTEST: Duration = Duration::from_secs(4);
 const PER_POD: Duration = Duration::from_millis(30);
 const LONGEST: Duration = Duration::from_mins(1);
 
-/// The objects of one page. Only the first page of Events is read.
+/// The page size of list requests. Only the first page of Events is read.
 const PAGE: u32 = 500;
 
-/// The reasons of the Events that say why a pod is not made or does not start, where no status does.
+/// The reasons of the Events that say why a pod is not created or does not start, in cases that no status explains.
 const REASONS: [&str; 2] = ["FailedCreate", "FailedMount"];
 
 #[derive(Default)]
@@ -50,22 +50,22 @@ pub(crate) struct PodList {
     count: u32,
     troubled: Vec<TroubledPod>,
     unready: Vec<UnreadyPod>,
-    /// One pod for each object that pods refer to.
+    /// For each object that pods refer to, the name of one such pod.
     users: BTreeMap<ManifestId, String>,
     /// The message of the last warning about each object, by UID.
     warnings: BTreeMap<String, String>,
 }
 
 struct TroubledPod {
-    /// Each as `key=value`.
+    /// The labels of the pod, each as `key=value`.
     labels: BTreeSet<String>,
     wait: Wait,
 }
 
 struct UnreadyPod {
-    /// Each as `key=value`.
+    /// The labels of the pod, each as `key=value`.
     labels: BTreeSet<String>,
-    /// The end of the time that its startup probes allow, if it is only slow.
+    /// The end of the time that its startup probes allow, if the pod is only slow to start.
     starts_until: Option<Timestamp>,
     is_failing: bool,
 }
@@ -76,7 +76,7 @@ fn is_selected(labels: &BTreeSet<String>, selector: &str) -> bool {
 }
 
 impl PodLists {
-    /// The newest list; `None` if there is none yet. Only the caller that finds it expired waits for the API server.
+    /// Returns the newest pod list of `namespace`; `None` if there is none yet. Only the caller that finds it expired waits for the API server.
     pub(crate) async fn of(&self, client: &Client, namespace: &str) -> Option<Arc<PodList>> {
         let now = Instant::now();
         {
@@ -112,7 +112,7 @@ impl PodList {
         let mut list = Self::default();
         let events: Api<Event> = Api::namespaced(client.clone(), namespace);
         for reason in REASONS {
-            // Without the right to list Events, the pods still have something to say.
+            // Errors are ignored: without permission to list Events, the statuses of the pods are still useful.
             let found = bounded(
                 events.list(
                     &ListParams::default()

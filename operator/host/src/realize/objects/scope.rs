@@ -15,14 +15,14 @@ use kube::{
 };
 use serde_json::Value;
 
-/// The objects in one page of a list. The time limit of a request bounds the pages.
+/// The page size of list requests. The timeout of a request bounds the number of pages.
 const PAGE: u32 = 500;
 
-/// The most pods and Events in a response. With messages of 1,024 characters, these Events still fit.
+/// The most pods and Events in a response. With messages of 1,024 characters, this many Events still fit.
 const MAX_PODS: usize = 1_000;
 const MAX_EVENTS: usize = 100;
 
-/// The kinds between a built-in kind and its pods.
+/// The kinds in the chain of owners between a built-in kind and its pods.
 const INTERMEDIATE: [(&str, &str); 2] = [("apps", "ReplicaSet"), ("batch", "Job")];
 
 /// The further kinds that the controller of a custom kind may create.
@@ -32,7 +32,7 @@ const OF_OPERATORS: [(&str, &str); 3] = [
     ("apps", "DaemonSet"),
 ];
 
-/// The kind and the name of the custom object between a job and its pods.
+/// The kind and the name of the custom object in the chain of owners between a job and its pods.
 fn custom_child(job: &Value) -> Option<(ApiResource, &str)> {
     let of = GroupKind::of(job);
     let (kind, name) = match (of.group.as_str(), of.kind.as_str()) {
@@ -59,7 +59,7 @@ pub(crate) struct Scope {
     /// Empty if the workload has no namespaced object here.
     pub(crate) namespace: String,
     ownership: Ownership,
-    /// The first [`MAX_PODS`], by name.
+    /// The first [`MAX_PODS`] pods, by name.
     pub(crate) pods: Vec<Value>,
     more_pods: usize,
 }
@@ -105,7 +105,7 @@ impl Scope {
                 scope.note(&child.metadata);
             }
         }
-        // A selector only saves work. It exists if a single object runs pods.
+        // The label selector is only an optimization. It is used if a single object runs pods.
         let selectors: BTreeSet<_> = objects
             .iter()
             .filter(|object| GroupKind::of(object).has_pods())

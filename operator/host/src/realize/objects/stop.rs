@@ -12,7 +12,7 @@ pub(crate) struct Running {
     pub(crate) id: ObjectId,
     version: String,
     how: Stop,
-    /// Where it has its replicas, if it scales.
+    /// The path of the object's replica count, if it scales.
     scale: ScalePath,
 }
 
@@ -26,7 +26,7 @@ impl Running {
         }
     }
 
-    /// Whether it runs nothing any more, or is about to.
+    /// Whether the object has stopped or is stopping.
     pub(crate) fn is_stopped(&self, live: &Value) -> bool {
         is_stopped(live, self.how, &self.scale)
     }
@@ -62,7 +62,7 @@ impl Objects {
         }
     }
 
-    /// Deletes the Jobs that a `CronJob` has started: they run on when it is suspended.
+    /// Deletes the Jobs that a `CronJob` has started: they keep running when the `CronJob` is suspended.
     async fn end_runs(&self, id: &ObjectId, version: &str) -> Result<(), CallError> {
         if !id.is("batch", "CronJob") {
             return Ok(());
@@ -99,7 +99,7 @@ impl Objects {
     }
 }
 
-/// Whether an object runs nothing any more, or is about to.
+/// Whether an object has stopped or is stopping.
 pub(crate) fn is_stopped(live: &Value, how: Stop, scale: &ScalePath) -> bool {
     match how {
         Stop::Scale => scale.of(live).is_some_and(|count| *count == 0),
@@ -135,7 +135,7 @@ mod tests {
         let deployment = |replicas: u32| json!({"spec": {"replicas": replicas}});
         assert!(is_stopped(&deployment(0), Stop::Scale));
         assert!(!is_stopped(&deployment(1), Stop::Scale));
-        // Without a count it has one.
+        // `replicas` defaults to 1.
         assert!(!is_stopped(&json!({"spec": {}}), Stop::Scale));
         assert!(!is_stopped(&json!({"spec": {}}), Stop::Suspend));
         assert!(is_stopped(
@@ -144,7 +144,7 @@ mod tests {
         ));
         let runs = json!({"spec": {"suspend": true}, "status": {"active": [{"name": "report-1"}]}});
         assert!(!is_stopped(&runs, Stop::Suspend));
-        // A Job counts its pods there.
+        // In a Job, `status.active` is the number of pods.
         let job = json!({"spec": {"suspend": true}, "status": {"active": 1}});
         assert!(is_stopped(&job, Stop::Suspend));
         assert!(!is_stopped(&json!({"metadata": {}}), Stop::Delete));

@@ -31,7 +31,7 @@ pub(crate) async fn users_of(
     Ok(None)
 }
 
-/// An instance of the kind that a definition defines.
+/// Describes a custom resource that would be deleted with the CRD `definition`, if there is any.
 async fn instance(
     objects: &Objects,
     key: &WorkloadKey,
@@ -54,12 +54,12 @@ async fn instance(
     let Some(kind) = objects.any_version(&of, served.unwrap_or_default()).await? else {
         return Ok(None);
     };
-    // Also one that another object owns: that stays, and its own would go.
+    // A custom resource with an owner counts too: its owner would stay, and lose that resource.
     let found = foreign(objects, key, &kind, None).await?;
     Ok(found.map(|what| format!("{what} and would be deleted with it")))
 }
 
-/// An object in a namespace that was not made by Kubernetes or by this workload.
+/// Describes an object in `namespace` that was not made by Kubernetes or by this workload.
 async fn inhabitant(
     objects: &Objects,
     key: &WorkloadKey,
@@ -97,8 +97,7 @@ fn is_made_by_kubernetes(resource: &ApiResource) -> bool {
     )
 }
 
-/// Names an object of this kind that neither this workload nor Kubernetes made. It searches all namespaces, or a single namespace, in
-/// which an object with an owner goes with that owner anyway.
+/// Names an object of this kind that neither this workload nor Kubernetes made. Searches all namespaces if `namespace` is `None`. In a single namespace it skips objects with an owner, which are deleted with that owner anyway.
 async fn foreign(
     objects: &Objects,
     key: &WorkloadKey,
@@ -112,7 +111,7 @@ async fn foreign(
         !owned
             && (kind.resource.kind.as_str(), name) != ("RoleBinding", APPLIER)
             && !is_in_every_namespace(&kind.resource.kind, name)
-            // An object of this workload that is still there was kept, or is still in its list.
+            // An object of this workload that is still there was kept, or is still in the workload's inventory.
             && (workload_of(metadata).as_ref() != Some(key) || metadata.deletion_timestamp.is_none())
     };
     let plural = &kind.resource.plural;

@@ -1,7 +1,6 @@
-//! Watches the kinds that refused objects wait for, so that a placement heals soon after the reason is gone.
+//! Watches the kinds that refused objects wait for, so that a placement is retried soon after the cause of the refusal is gone.
 //!
-//! One watch of metadata per kind, only while a placement waits for that kind. Changes are collected for [`COLLECT`], so a
-//! busy kind costs each waiting placement at most one attempt in that time.
+//! There is one metadata watch per kind, and only while a placement waits for that kind. Changes are collected for [`COLLECT`], so a busy kind costs each waiting placement at most one attempt in that time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -94,7 +93,7 @@ impl Waits {
         let resource = loop {
             match served(&self.client, kind, version).await {
                 Ok(kind) => break kind.resource,
-                // Its definition is waited for as well.
+                // The placement also waits for the kind's CRD.
                 Err(CallError::NotFound { .. }) => return,
                 Err(_) => sleep(backoff(failures)).await,
             }
@@ -114,7 +113,7 @@ impl Waits {
     }
 }
 
-/// Namespaces, in the version of which they are watched.
+/// Returns the kind and the version with which to watch Namespaces.
 pub(crate) fn namespaces() -> Watch {
     let (group, kind) = (String::new(), "Namespace".to_owned());
     (GroupKind { group, kind }, "v1".to_owned())

@@ -1,4 +1,4 @@
-//! The work for `spec.data` that depends on the objects of a running workload, and so is not part of its rounds.
+//! Chores: the work for `spec.data` that depends on the objects of a running workload, and so is not part of its rounds.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,7 +35,7 @@ pub(crate) struct Pull {
 #[derive(Clone, PartialEq)]
 pub(crate) struct Snapshots {
     pub(crate) namespace: String,
-    /// A snapshot that takes longer gives no current copy.
+    /// The workload's `maxLoss`. A snapshot that takes longer cannot yield a current copy.
     pub(crate) max_loss: Duration,
     pub(crate) hands_over: bool,
     /// Whether the application is paused until the snapshots are cut.
@@ -60,9 +60,9 @@ pub(crate) struct Mover {
     pub(crate) address: IpAddr,
     /// The name and the uid of its pod.
     pub(crate) pod: Value,
-    /// The orders that may have objects; `None` until the objects of earlier orders are deleted.
+    /// The numbers of the mover's snapshot orders that may have objects; `None` until the objects of earlier orders are deleted.
     pub(crate) orders: Option<BTreeSet<u32>>,
-    /// The last order that got a reader. Its snapshot stays, because most storage takes the next snapshot as a difference.
+    /// The last order that got a pod to read its snapshot. Its snapshot stays, because most storage takes the next snapshot as a difference.
     pub(crate) base: Option<u32>,
     /// For how long the storage has uploaded the snapshots of each order.
     pub(crate) uploads: BTreeMap<u32, Duration>,
@@ -107,7 +107,7 @@ impl Chore {
 }
 
 impl Workloads {
-    /// Takes over the chore of a placement that was just applied. Returns whether that chore is new.
+    /// Records the chore of a placement that was just applied. Returns whether that chore is new.
     pub(crate) fn learn_chore(&self, key: &WorkloadKey, chore: Option<Chore>) -> bool {
         let Some(chore) = chore else {
             self.with(key, |state| state.chore.take());

@@ -16,38 +16,37 @@ use tokio::time::Instant;
 use self::{pace::Pace, start::Start};
 use crate::realize::build::verify::Verified;
 
-/// Shorter than the time after which `PostgreSQL` forgets the last message of a lost primary.
+/// The poll interval. It is shorter than the time after which `PostgreSQL` forgets the last message of a lost primary.
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
-/// During a handover or a promotion, in which the application takes no writes.
+/// The poll interval during a handover or a promotion, in which the application takes no writes.
 pub(crate) const POLL_IN_HANDOVER: Duration = Duration::from_millis(250);
 
-/// A pod that answers slowly gets as long again for its own work, up to half of the smallest `maxLoss`.
+/// The longest pause after a slow poll: half of the smallest `maxLoss`. Up to this limit, a pod gets as much time for its own work as its answer took.
 const MAX_REST: Duration = Duration::from_secs(5);
 
 /// A copy that only got newer is reported this often: each report rewrites a status.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
 
-/// Polls that fail in a row before the report says so: a pod may just be restarting.
+/// The number of consecutive failed polls after which the failure is reported: a pod may just be restarting.
 const FAILURES_TO_REPORT: u32 = 3;
 
-/// A handover waits for the copy that is under way and for a last copy. These two and the copy before them may each take `maxLoss`.
+/// A handover waits for the copy that is under way and for a last copy. These two copies and the copy before them may each take `maxLoss`.
 const HANDOVER_COPIES: u32 = 3;
 
 /// The longest wait for the proof of a database's role. Missing metrics must not keep the clients out for good.
 const PROOF_WITHIN: Duration = Duration::from_secs(30);
 
-/// The time in which kube-proxy leads the local callers of a database to the gateway, before that database stops.
+/// The time that kube-proxy gets to route the local clients of a database to the gateway, before that database stops.
 const CALLERS_MOVED_WITHIN: Duration = Duration::from_millis(1_200);
 
-/// Most followers have the last writes already. The edit with which they would fetch them costs their promotion a second.
+/// The delay before a follower's `Cluster` is edited to fetch the last writes of a handover. Most followers have those writes already, and the edit delays their promotion by a second.
 const FETCHES_AFTER: Duration = Duration::from_secs(3);
 
-/// A follower that lacks the last writes of a stopped database reaches it after this time. The other handovers have ended by then.
+/// The time after which a follower that lacks the last writes of a stopped database can connect to that database. The other handovers have ended by then.
 const HANDED_OVER_WITHIN: Duration = Duration::from_secs(5);
 
-/// A primary's mover counts as reached for this long after its last answer, plus the workload's grace period. With a poll on top, that
-/// is shorter than the wait for a lost member, so it delays no failover after a power loss.
+/// A primary's mover counts as reachable for this long after its last answer, plus the workload's grace period. Even with one poll interval added, that time is shorter than the wait for a lost member, so it delays no failover after a power loss.
 const REACHED_FOR: Duration = Duration::from_secs(6);
 
 /// The pod to poll, and the rules for its answers.
@@ -77,12 +76,12 @@ pub(crate) struct Target {
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub(crate) struct Watched {
     pub(crate) target: Target,
-    /// When it got its role.
+    /// When the copy got its role.
     since: Instant,
     /// The addresses of the pods that have answered last, in the order of their selectors.
     addresses: Vec<IpAddr>,
     due: Instant,
-    /// A pod gets one request at a time.
+    /// Whether a poll is in flight. A pod gets one request at a time.
     pub(crate) is_asked: bool,
     /// The number of completed jobs at the last poll.
     polled_results: usize,
@@ -104,11 +103,11 @@ pub(crate) struct Watched {
     reported: (CopyReport, Instant),
     /// The answer to the last poll, while the ledger has a synchronous set.
     last_sample: Option<Sample>,
-    /// The position with which the last two samples prove the duty in `target.quorum`.
+    /// The log position at which the last two samples prove that the database obeys the orders in `target.quorum`.
     attestation: Option<LogPosition>,
 }
 
-/// An answer of a pod, with the start of the poll on both clocks.
+/// An answer of a pod, with the start of the poll on the monotonic clock and on the wall clock.
 pub(crate) struct Polled {
     pub(crate) began: Instant,
     pub(crate) began_ms: u64,
@@ -137,7 +136,7 @@ impl Target {
             .collect()
     }
 
-    /// `None` for a mover that has nothing to tell in its role.
+    /// Returns the target of `driver`; `None` for a mover that has nothing to report in its role.
     fn of(verified: &Verified<'_>, driver: DataDriver) -> Option<Self> {
         let (spec, placement) = (verified.spec(), verified.placement());
         let (probe, role) = (&driver.declaration().probe, placement.role?);
@@ -182,7 +181,7 @@ impl Target {
         self.role == Role::Primary && self.has_barrier
     }
 
-    /// Whether the pod is a primary's mover, which has nothing new to tell while it stays ready.
+    /// Whether the pod is a primary's mover, which has nothing new to report while it stays ready.
     pub(crate) fn is_serving_mover(&self) -> bool {
         self.role == Role::Primary && self.probe.writable.is_none()
     }
@@ -243,14 +242,14 @@ impl Watched {
         !self.is_asked && !has_stopped && !is_well && self.due <= Instant::now()
     }
 
-    /// The handover whose last writes it may still lack. The leader compares a position in a log with the former primary's.
+    /// The handover whose last writes this copy may still lack. The leader compares a position in a log with the former primary's.
     pub(crate) fn awaited_handover(&self) -> Option<Epoch> {
         let has_position = self.target.probe.position.is_some();
         let handover = self.target.handover();
         handover.filter(|_| has_position || self.copy.complete_for != handover)
     }
 
-    /// The primary of a database may change within this cluster, and only that pod can tell whether writes have ended.
+    /// Returns the pod addresses that the next poll may reuse. The primary instance of a database may change within this cluster, and only that pod can tell whether writes have ended.
     pub(crate) fn trusted_addresses(&self) -> Vec<IpAddr> {
         let are_trusted = match self.target.role {
             Role::Follower { .. } => true,
@@ -264,13 +263,13 @@ impl Watched {
         }
     }
 
-    /// The timeline of the token that would prove the end of a source's writes, until that end is known.
+    /// The timeline of the demotion token that would prove the end of a source's writes, until that end is known.
     pub(crate) fn awaited_token(&self) -> Option<u64> {
         self.written_timeline
             .filter(|_| self.target.role == Role::Source && !self.refuses_writes)
     }
 
-    /// Whether it has had `role` for so long that its `Cluster` may get that role too.
+    /// Whether the copy has had `role` for so long that its `Cluster` may get that role too.
     pub(crate) fn is_edit_due(&self, role: Role) -> bool {
         self.target.role == role && self.since.elapsed() >= edit_delay(role)
     }
@@ -286,7 +285,7 @@ impl Watched {
         }
     }
 
-    /// Returns whether the workload needs a round.
+    /// Records the result of a poll. Returns whether the workload needs a round.
     pub(crate) fn note(&mut self, polled: Polled) -> bool {
         let refused_writes = self.refuses_writes;
         let is_newly_proven =
@@ -333,7 +332,7 @@ impl Watched {
             || self.target.delays_edit && self.is_edit_due(self.target.role)
     }
 
-    /// Returns whether this sample completes the proof of a duty.
+    /// Returns whether this sample completes the proof that the database obeys its quorum orders.
     fn note_proof(&mut self, sample: Option<&Sample>) -> bool {
         let Some(orders) = &self.target.quorum else {
             return false;
@@ -351,7 +350,7 @@ impl Watched {
         }
         self.copy.reaches_primary = false;
         match self.target.role {
-            // The fence has ended its database.
+            // The fence has stopped the diverged database.
             Role::Diverged => self.refuses_writes = true,
             Role::Primary if !self.is_ready => self.copy.problem = Some(error),
             Role::Follower { .. } if self.age.is_some() || self.copy.is_busy => {
@@ -373,7 +372,7 @@ impl Watched {
         } else if sample.is_writable == Some(true) {
             self.written_timeline = Some(sample.timeline);
         }
-        // Some `Live` copies of a busy application are incomplete. The last whole copy protects it while that copy is recent.
+        // Some `Live` copies of a busy application are incomplete. The last complete copy protects the application while that copy is recent.
         let is_bridged = sample.is_busy
             && self.target.consistency == Consistency::Live
             && sample.age.is_some_and(|age| age <= self.target.max_loss);
@@ -383,8 +382,7 @@ impl Watched {
         if has_gauges {
             self.copy.position = sample.position;
         }
-        // Commits that wait use up the connections, until the query gets none. An unready database may be down instead, and a primary
-        // whose commits wait may replace the data of its followers.
+        // Waiting commits use up the connections, until the metrics query gets no connection, so an answer without gauges keeps the flag. An unready database may be down instead, and must not keep it: a primary whose commits wait may replace the data of its followers.
         if has_gauges || !self.is_ready {
             self.copy.commits_wait = sample.log.commits_wait;
         }
@@ -399,7 +397,7 @@ impl Watched {
         self.copy.log_start = sample.log.start;
         self.copy.older = sample.older;
         if matches!(self.target.role, Role::Follower { .. }) && sample.age.is_some() {
-            // A database receives its log, and a mover has no position.
+            // A database counts the received bytes by its log position. A mover has no position, and counts transferred bytes.
             self.pace
                 .note(began, sample.position.saturating_add(sample.transferred));
             self.copy.bytes_per_day = self.pace.bytes_per_day();
@@ -441,7 +439,7 @@ impl Watched {
             && self.age_at(now).is_some_and(|age| age <= limit)
     }
 
-    /// Takes the copy's state at `now` into its report, if that is due.
+    /// Updates the report with the copy's state at `now`, if a new report is due. Returns whether it was due.
     pub(crate) fn report(&mut self, now: Instant) -> bool {
         self.copy.is_current = self
             .age_at(now)

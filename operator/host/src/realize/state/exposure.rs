@@ -1,4 +1,4 @@
-//! The targets of `spec.traffic` in this host: their addresses, and the time for which resolvers may still hand these out.
+//! The targets of `spec.traffic` in this host: their addresses, and the time for which resolvers may still return these addresses.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -47,11 +47,11 @@ const PUBLISHED_WITHIN: Duration = Duration::from_mins(10);
 /// The host names of one workload.
 #[derive(Default)]
 pub(super) struct Exposure {
-    /// By host name. A standby has none.
+    /// The targets by host name. A standby has no targets.
     targets: BTreeMap<String, Target>,
-    /// As in the inventory. A standby orders its certificates too.
+    /// The objects that store ACME challenges, as in the inventory. A standby orders its certificates too.
     challenge_stores: BTreeMap<String, ObjectId>,
-    /// How long its pods stay after it has left the answers. Zero if its successor waits for them.
+    /// How long the workload's pods stay after this host has left the DNS answers. Zero if the next host waits for these pods to stop.
     grace: Duration,
     leaving_since: Option<Instant>,
     /// The moment at which the addresses of this host left the last DNS record.
@@ -65,7 +65,7 @@ pub(super) struct Exposure {
 
 struct Target {
     object: ObjectId,
-    /// Each group needs a ready replica.
+    /// The backends of the target, in groups. Each group needs a ready replica.
     backends: Vec<Vec<ObjectId>>,
     /// Each `Certificate` must be ready.
     certificates: Vec<ObjectId>,
@@ -78,7 +78,7 @@ pub(crate) struct TargetStatus {
 }
 
 impl Workloads {
-    /// Takes over the routes of a placement that is about to be applied.
+    /// Records the routes of a placement that is about to be applied.
     pub(crate) fn learn_routes(&self, verified: &Verified<'_>) {
         let (spec, namespace) = (verified.spec(), &verified.consent().namespace);
         let is_standby = verified.placement().prepared;
@@ -119,7 +119,7 @@ impl Workloads {
         });
     }
 
-    /// Notes that this host leaves the DNS answers, which takes longer while external-dns `has_old_record`. Returns how long clients may still come.
+    /// Records that this host leaves the DNS answers, which takes longer while external-dns `has_old_record`. Returns how long clients may still connect.
     pub(crate) fn leave_answers(
         &self,
         key: &WorkloadKey,
@@ -226,7 +226,7 @@ impl Exposure {
             .collect()
     }
 
-    /// The objects with the addresses of `target`.
+    /// Returns the objects whose status has the addresses of `target`.
     fn balancers(&self, target: &Target, live: &Live) -> Vec<Value> {
         let parents = target.parents(live);
         let gateways = parents
@@ -265,7 +265,7 @@ impl Exposure {
         names
     }
 
-    /// `public` has the public address of each load balancer behind NAT.
+    /// Returns the addresses to publish for `target`. `public` has the public address of each load balancer behind NAT.
     fn addresses(
         &self,
         target: &Target,

@@ -35,7 +35,7 @@ struct StoredObject {
     name: String,
 }
 
-/// `None` if the text is no inventory of format 1.
+/// Parses an inventory; `None` if the text is not an inventory of format 1.
 pub(super) fn parse(text: &str) -> Option<Inventory> {
     let stored: StoredInventory = serde_json::from_str(text).ok()?;
     Some(Inventory {

@@ -1,4 +1,4 @@
-//! The inventories that the releases wrote (`e2e/releases`).
+//! Tests with the inventories that earlier releases wrote (`e2e/releases`).
 
 use hanse_core::workload::{Mode, PlacementRules, WorkloadSpec};
 use serde_json::{Value, json};

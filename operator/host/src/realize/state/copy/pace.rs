@@ -1,4 +1,4 @@
-//! The bytes that a follower receives in a day.
+//! Estimates the bytes that a follower receives in a day.
 
 use std::time::Duration;
 
@@ -6,19 +6,19 @@ use tokio::time::Instant;
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// The least time from which a day is estimated.
+/// The shortest measurement from which a daily rate is estimated.
 const KNOWN_AFTER: Duration = Duration::from_mins(2);
 
 /// A count of bytes at a time.
 type Reading = (Instant, u64);
 
-/// It covers the last one or two days, or all the time since the first copy or since the count began again.
+/// The rate at which a follower receives data. The measurement covers the last one or two days, or all the time since the first copy or since the count began again.
 #[derive(Default)]
 pub(super) struct Pace {
     start: Option<Reading>,
-    /// The start after the next.
+    /// The reading that becomes `start` once it is a day old.
     next: Option<Reading>,
-    /// The last reading at which the count has grown. Between two copies, the pace would seem to fall.
+    /// The last reading at which the count has grown. With a later reading, the rate would seem to fall between two copies.
     last: Option<Reading>,
 }
 
@@ -36,7 +36,7 @@ impl Pace {
         self.last = reading;
     }
 
-    /// With two significant digits, so that the status changes seldom; 0 until it is known.
+    /// Returns the daily rate with two significant digits, so that the status changes seldom; 0 until it is known.
     pub(super) fn bytes_per_day(&self) -> u64 {
         let Some(((then, first), (now, last))) = self.start.zip(self.last) else {
             return 0;

@@ -12,7 +12,7 @@ use super::{Polled, Target, Watched, start::Pods};
 use crate::realize::state::Workloads;
 
 impl Watched {
-    /// The state for `target`, which goes on from the state `before`.
+    /// Returns the state for `target`, continued from the state `before`.
     fn after(before: Option<Self>, target: Target) -> Self {
         let mut watched = match before {
             Some(watched) if watched.target.epoch == target.epoch => watched,
@@ -34,7 +34,7 @@ impl Watched {
             watched.due = Instant::now();
             watched.failures = 0;
         }
-        // The copy lacks a new set of volumes.
+        // The set of volumes has changed, and the copy does not have the new set yet.
         if watched.target.selectors != target.selectors {
             (watched.addresses, watched.age) = (Vec::new(), None);
             watched.copy.as_of_ms = None;
@@ -60,7 +60,7 @@ impl Watched {
 }
 
 impl Workloads {
-    /// Takes over the role of a placement that was just applied. Without a target the copy is no longer polled.
+    /// Records the role of a placement that was just applied. Without a target the copy is no longer polled.
     pub(crate) fn learn_copy(&self, key: &WorkloadKey, targets: Vec<Target>) {
         if targets.is_empty() {
             self.with(key, |state| Some(std::mem::take(&mut state.copies)));
@@ -78,7 +78,7 @@ impl Workloads {
         self.copy_added.notify_one();
     }
 
-    /// Forgets a copy in another namespace than `namespace`. Claims cannot move, so a failover would not use that copy.
+    /// Forgets a copy in another namespace than `namespace`. PVCs cannot move, so a failover would not use that copy.
     pub(crate) fn forget_copy_outside(&self, key: &WorkloadKey, namespace: &str) {
         self.with(key, |state| {
             let is_inside = |part: &Watched| part.target.namespace == namespace;
@@ -87,7 +87,7 @@ impl Workloads {
         });
     }
 
-    /// Notes the answer to a poll of `asked`, unless the copy has other pods by now. Returns whether the workload needs a round.
+    /// Records the answer to a poll of `asked`, unless the copy has other pods by now. Returns whether the workload needs a round.
     pub(crate) fn note_poll(&self, key: &WorkloadKey, asked: &Target, polled: Polled) -> bool {
         let note = |part: &mut Watched| {
             if part.target.namespace == asked.namespace && part.target.selectors == asked.selectors
@@ -110,7 +110,7 @@ impl Workloads {
         self.with_parts(key, epoch, |parts| visit(parts.first_mut()?))
     }
 
-    /// The same for the part of `driver`.
+    /// Passes the part of `driver` to `visit`. Returns `None` if that part is not polled at this epoch.
     pub(super) fn with_part<T>(
         &self,
         key: &WorkloadKey,
@@ -157,7 +157,7 @@ impl Workloads {
         });
     }
 
-    /// Notes how far the pods of a primary have come. The next poll reports a start that has failed.
+    /// Records the startup state of a primary's pods. The next poll reports a start that has failed.
     pub(crate) fn note_start(&self, key: &WorkloadKey, pods: Pods) {
         self.for_each_part(key, |watched| {
             let pods = match pods {

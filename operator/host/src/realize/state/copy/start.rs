@@ -23,7 +23,7 @@ pub(crate) enum Pods {
     Waiting,
 }
 
-/// Each time counts from the moment at which the primary got its role.
+/// The startup history of a primary. Each duration counts from the moment at which the primary got its role.
 #[derive(Default)]
 pub(crate) struct Start {
     pods: Pods,
