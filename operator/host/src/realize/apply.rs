@@ -7,13 +7,13 @@
 //! - Running objects are scaled or stopped first, whatever else is wrong.
 //! - The inventory names at any moment at least every object that may exist: it is written before the first object is
 //!   applied, and trimmed after the last is removed.
-//! - An object that cannot be applied holds up later waves at installation. In an edit it holds up only the objects that refer to it.
-//! - An object that is as applied needs no call, so a round that changes nothing makes none.
+//! - An object that cannot be applied blocks later waves at installation. In an edit it blocks only the objects that refer to it.
+//! - An object that has not drifted needs no API call, so a round that changes nothing makes no calls.
 //!
 //! [`Round::run`] has the order of the steps, and the submodules have their rules:
 //!
 //! - [`count`] scales first. [`admit`] decides which objects are the workload's, and notes [`old_claims`] and [`schedules`].
-//! - [`confine`] and [`protected`] keep a workload from the objects of others. [`send`] makes the API server enforce that too.
+//! - [`confine`] and [`protected`] keep a workload from changing the objects of others. [`send`] makes the API server enforce that too.
 //! - [`companions`] waits for the other workloads of a chart. [`fences`] keeps the sidecars of running pods.
 //! - [`immutable`] recreates an object, [`contest`] backs off from another controller, and [`prune`] removes leftovers.
 //! - [`jobs`] leaves a job to Kueue. [`dry_run`] takes the same steps for a trial.
@@ -234,7 +234,7 @@ impl Round<'_> {
         self.findings.is_empty()
     }
 
-    /// Notes the missing rights for later waves too, by a dry run, so that one change of the chart's values is enough.
+    /// Finds the missing RBAC permissions of later waves too, by a dry run, so that one change of the chart's values is enough.
     async fn find_forbidden(&mut self, later: &[BuiltObject]) {
         let dry_run = applying().dry_run();
         for BuiltObject {
@@ -290,7 +290,7 @@ impl Round<'_> {
         if let Err(error) = self.try_apply(built).await {
             self.failed.insert(built.id.manifest());
             self.record.objects.remove(&built.id);
-            // The namespace may have been deleted under the workload.
+            // The namespace may have been deleted while the workload was running.
             if error.lacks_namespace() {
                 self.record.prepared = false;
                 let namespace = &self.verified.consent().namespace;
@@ -310,7 +310,7 @@ impl Round<'_> {
         }
     }
 
-    /// Whether its pods would start without an object that could not be applied, or with outdated settings.
+    /// Whether the pods of `built` would start without an object that could not be applied, or with outdated settings.
     fn needs_failed(&self, built: &BuiltObject) -> bool {
         if self.failed.is_empty() {
             return false;
@@ -349,7 +349,7 @@ impl Round<'_> {
         }
         let live = self.stores.live.get(&built.id);
         let expands = live.is_some_and(|live| with_present_size(&built.object, &live).is_some());
-        // A refused expansion is tried in each round, because no watch shows that a class or a quota now allows it.
+        // A refused expansion is tried in each round, because no watch shows that a StorageClass or a quota now allows it.
         if let Some(applied) = self.record.objects.get(&built.id)
             && !expands
             && (self.is_as_applied(&built.id, applied) || self.is_contested(&built.id))
@@ -362,7 +362,7 @@ impl Round<'_> {
             keep_claim_size(&mut built.object, live);
         }
         if injected::has_placeholder(&built.id, &built.object) {
-            // Not from the watch: a stale object would let Hanse overwrite the injected value.
+            // Reads from the API server, not from the watch cache: a stale object would let Hanse overwrite the injected value.
             let found = self.stores.objects.get(&built.id, &built.version).await?;
             injected::keep(
                 &built.id,
@@ -394,8 +394,7 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// A claim of copied data that cannot grow keeps its size. A refusal would discard a follower's current copy, or keep that follower
-    /// from starting as the primary.
+    /// Applies an object. A PVC of copied data that cannot be expanded keeps its size. A refusal would discard a follower's current copy, or keep that follower from starting as the primary.
     async fn apply_or_keep_size(&mut self, built: &BuiltObject) -> Result<Value, CallError> {
         let refusal = match self.apply_fields(built, &applying()).await {
             Err(error @ (CallError::Refused { .. } | CallError::Immutable { .. })) => error,
@@ -421,16 +420,16 @@ impl Round<'_> {
         Ok(answer)
     }
 
-    /// Whether an object has the fields that were applied.
+    /// Whether an object still has the field values that Hanse applied.
     fn is_as_applied(&self, id: &ObjectId, applied: &Digest) -> bool {
         match self.stores.live.get(id) {
             Some(live) => fingerprint(&live) == *applied,
-            // The watch has not shown it yet.
+            // The watch has not shown the object yet.
             None => !self.stores.live.is_gone(id),
         }
     }
 
-    /// Whether an object that was changed has to wait until it is set back, because somebody changes it again and again.
+    /// Whether the revert of a drifted object has to back off, because somebody changes the object repeatedly.
     fn is_contested(&mut self, id: &ObjectId) -> bool {
         let live = self.stores.live.get(id);
         let by = live.as_ref().and_then(contest::changed_by);
@@ -445,8 +444,7 @@ impl Round<'_> {
         true
     }
 
-    /// Applies an object, and takes over fields of other managers where the author of the workload wants that or where it is
-    /// drift.
+    /// Applies an object, and takes over fields of other managers if the workload's author asks for that, or if their changes are drift.
     async fn apply_fields(
         &self,
         built: &BuiltObject,
@@ -487,7 +485,7 @@ impl Round<'_> {
         }
     }
 
-    /// Notes the first object that the next stage has to wait for.
+    /// Records the first object that the next stage has to wait for.
     fn await_stage(&mut self, objects: &[BuiltObject]) {
         if self.findings.waiting.is_none() {
             self.findings.waiting = objects.iter().find_map(|built| {
@@ -499,7 +497,7 @@ impl Round<'_> {
         }
     }
 
-    /// CRDs are awaited, and the objects that their author gave a wave or a step.
+    /// Returns why the next stage has to wait for `built`. Stages wait for CRDs, and for the objects that their author gave a wave or a step.
     fn why_awaited(&self, built: &BuiltObject) -> Option<String> {
         if self.failed.contains(&built.id.manifest()) {
             return built.awaited.then(|| "could not be applied".to_owned());
@@ -525,7 +523,7 @@ impl Round<'_> {
     }
 }
 
-/// The claim `wanted` with the size of `live`; `None` unless it would expand that claim.
+/// Returns the PVC `wanted` with the size of `live`; `None` unless `wanted` would expand the PVC.
 fn with_present_size(wanted: &Value, live: &Value) -> Option<Value> {
     const SIZE: &str = "/spec/resources/requests/storage";
     let amount = |size: &Value| thousandths(size.to_string().trim_matches('"'));

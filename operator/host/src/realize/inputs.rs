@@ -1,4 +1,4 @@
-//! Gathers the inputs of a placement's verification, and asks the voters where a leader's word is not enough.
+//! Gathers the inputs of a placement's verification, and asks the voters to certify the facts for which the leader alone is not trusted.
 
 use hanse_core::{
     command::{Command, SignedCommand},
@@ -67,7 +67,7 @@ impl Inputs<'_> {
         })
     }
 
-    /// Whether the version needs no certificate, or has it. An edit can overtake an honest leader's slice too, so `false` is no refusal.
+    /// Whether the version needs no certificate, or has one. An edit can be newer than the slice of an honest leader too, so `false` means retry, not refusal.
     pub(super) async fn may_apply_version(&self, slice: &Slice, verified: &Verified<'_>) -> bool {
         if !verified.needs_current_version() {
             return true;
@@ -80,7 +80,7 @@ impl Inputs<'_> {
         certified.is_ok()
     }
 
-    /// Whether the host's revision needs no certificate, or has it. A verdict can overtake an honest leader's slice, so `false` is no refusal.
+    /// Whether the host's revision needs no certificate, or has one. A verdict can be newer than the slice of an honest leader, so `false` means retry, not refusal.
     pub(super) async fn may_apply_revision(&self, verified: &Verified<'_>) -> bool {
         let Some(assignment) = verified.uncertified_assignment() else {
             return true;
@@ -97,7 +97,7 @@ impl Inputs<'_> {
         certified.is_ok()
     }
 
-    /// Lowers the applied epoch to `epoch` if most voters confirm it: an earlier leader made the higher epoch up. `false` without an answer.
+    /// Lowers the applied epoch to `epoch` if most voters confirm it: an earlier leader forged the higher epoch. Returns `false` if the voters did not answer.
     pub(super) async fn undo_forged_epoch(
         &self,
         slice: &Slice,

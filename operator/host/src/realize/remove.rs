@@ -1,8 +1,6 @@
-//! Takes a workload out of this host, and confirms that to the ledger.
+//! Removes a workload from this host, and confirms that to the ledger.
 //!
-//! [`waves`] deletes the objects in order. [`stop`] stops workloads when this member's lease ends, and [`strays`] asks the ledger for the
-//! removal of workloads that it has lost. These two run beside the rounds. [`leave`] and [`keep`] handle the application and the copies
-//! that outlive a deletion.
+//! [`waves`] deletes the objects in order. [`stop`] stops workloads when this member's lease ends, and [`strays`] asks the ledger for the removal of workloads whose placement the ledger has lost. Both run concurrently with the rounds. [`leave`] and [`keep`] handle the application and the copies that outlive a deletion.
 
 mod keep;
 mod leave;
@@ -58,7 +56,7 @@ pub(super) struct Remover<'a> {
 impl Remover<'_> {
     /// Removes the objects that the inventory names, then confirms the removal to the ledger.
     pub(super) async fn remove(&self, key: &WorkloadKey, removal: Removal) -> Next {
-        // The same rule in the ledger binds only an honest leader, and only the removals of a deletion always get a certificate.
+        // The host checks itself that only a deletion erases PVCs. The same rule in the ledger binds only an honest leader, and only the removals of a deletion always get a certificate.
         if removal.erases && !(removal.deleted && self.may_remove(key, removal).await) {
             return Next::Retry;
         }
@@ -76,7 +74,7 @@ impl Remover<'_> {
         self.stores.ledger.confirm_removal(key, removal.epoch).await
     }
 
-    /// Returns when the removal goes on; `None` once nothing is left.
+    /// Returns the time at which to continue the removal; `None` once nothing is left.
     async fn remove_all(
         &self,
         key: &WorkloadKey,
@@ -149,8 +147,7 @@ impl Remover<'_> {
         Ok(Some(Next::After(WATCH_FAILED)))
     }
 
-    /// A move that keeps the claims is the leader's to decide. A deletion, and the loss of a claim, follow from commands of the owner, so
-    /// most voters have to confirm them.
+    /// Whether the removal needs no certificate, or has one. The leader alone may decide a move that keeps the PVCs. A deletion, and the loss of a PVC, follow from commands of the owner, so most voters have to confirm them.
     async fn may_remove(&self, key: &WorkloadKey, removal: Removal) -> bool {
         let workloads = self.stores.workloads;
         let has_kept_copy = self
@@ -186,7 +183,7 @@ impl Remover<'_> {
         slice.is_some_and(|slice| slice.federation.level >= Level::DELETIONS)
     }
 
-    /// Tells the ledger of the tasks that completed here before a move, so that the next host does not run them again.
+    /// Tells the ledger about the tasks that completed here before a move, so that the next host does not run them again.
     async fn confirm_completed(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
         let ledger = self.stores.ledger;
         let completed =
@@ -217,7 +214,7 @@ impl Remover<'_> {
         is_former_source: bool,
     ) -> Result<Vec<Wait>, CallError> {
         let (deleted, moves) = (removal.deleted, removal.moves && !removal.deleted);
-        // The claims of a former source may have writes that no copy has.
+        // The PVCs of a former source may have writes that no copy has.
         let keep = if is_former_source {
             Keep::Volumes
         } else {
@@ -248,7 +245,7 @@ impl Remover<'_> {
         }
         let made = inventory.made_namespace.clone();
         if let Some(made) = made.filter(|_| keep == Keep::Everything) {
-            // Before the first object loses its marks: afterwards nobody knows that it was to stay.
+            // Annotates the namespace before the first object loses its marks: afterwards nothing shows that the object was meant to stay.
             namespace::keep(self.stores.client, &made).await?;
         }
         if !is_former_source
@@ -298,7 +295,7 @@ impl Remover<'_> {
         Ok(Vec::new())
     }
 
-    /// Gives other workloads the objects that they want of a companion whose removal waits. They cannot become ready before.
+    /// While the removal of a companion waits, transfers its objects to the other workloads that want them. Those workloads cannot become ready without these objects.
     async fn hand_over(
         &self,
         key: &WorkloadKey,

@@ -1,4 +1,4 @@
-//! One round: the way of one placement from the slice to its report. [`Rounds::run`] chooses between realizing and removing.
+//! One round: one reconcile, which takes a placement from the slice to its report. [`Rounds::run`] chooses between realizing and removing.
 
 mod tasks;
 mod warnings;
@@ -43,12 +43,12 @@ use super::{
 /// How soon a guest over a limit is checked again: another workload of its owner may have left.
 const COUNT_AGAIN: Duration = Duration::from_secs(5);
 
-/// How soon a host looks again whether its fences have the new terms.
+/// How soon a host checks again whether its fences have the new terms.
 const CONFIRM_AGAIN: Duration = Duration::from_secs(1);
 
 const PROMISE_RUNS: &str = "the end of this member's promise to the former primary";
 
-/// How soon a workload is tried again whose namespace somebody else uses.
+/// How soon a workload is retried if somebody else uses its namespace.
 const NAMESPACE_AGAIN: Duration = Duration::from_secs(5);
 
 pub(super) struct Rounds<'a> {
@@ -110,7 +110,7 @@ impl Rounds<'_> {
             return Next::After(wait);
         }
         match (placement, removal) {
-            // Later primaries wait for this confirmation, so it is due also if the placement is refused.
+            // Later primaries wait for this confirmation, so it is sent even if the placement is refused.
             (Some(placement), Some(removal)) if placement.role == Some(Role::Diverged) => {
                 Box::pin(self.keep_tenure(&slice, key, placement)).await;
                 self.copies.confirm_demotion(key, removal).await
@@ -125,7 +125,7 @@ impl Rounds<'_> {
         }
     }
 
-    /// Realizes a placement between the steps of its tenure. These are due also if the placement is refused.
+    /// Realizes a placement, and runs the steps of its tenure before and afterwards. Those steps run even if the placement is refused.
     async fn keep_tenure(
         &self,
         slice: &Slice,
@@ -147,7 +147,7 @@ impl Rounds<'_> {
             self.tenures.store(key, placement).await?;
             self.stopper.undo(key, placement).await;
             let next = Box::pin(self.realize(slice, key, placement)).await;
-            // The first round has only now made the inventory.
+            // In the first round, the inventory exists only from this point on.
             self.tenures.store(key, placement).await?;
             let is_confirmed = self.tenures.confirm(slice, key, placement).await?;
             Ok(if is_confirmed {
@@ -162,7 +162,7 @@ impl Rounds<'_> {
         })
     }
 
-    /// Verifies, builds, applies and reports a placement. Each step that has to look again returns when it is due.
+    /// Verifies, builds, applies and reports a placement. A step that needs another round returns the time at which that round is due.
     async fn realize(
         &self,
         slice: &Slice,
@@ -185,7 +185,7 @@ impl Rounds<'_> {
         let ordered = ordered_objects(&verified);
         let warnings = warnings::of(&verified, slice, &self.stores.cluster.member);
         let mut copy_targets = Target::all(&verified);
-        // The nodes of a source have run the images, and its hold refuses Jobs.
+        // The nodes of a source have pulled the images already, and its hold refuses Jobs.
         let chore = Chore::of(&verified, || {
             !verified.spec().has_source_in(&self.stores.cluster.member)
                 && self.guests.may_run_jobs(&verified)
@@ -240,7 +240,7 @@ impl Rounds<'_> {
         due.sooner(movers_due).sooner(checked.next())
     }
 
-    /// Deletes the instances of a database that is to be cloned anew. An error says when the round goes on.
+    /// Deletes the instances of a database that is to be cloned anew. An error ends the round, and says when to retry.
     async fn discard_database(&self, verified: &Verified<'_>) -> Result<(), Next> {
         let (key, mut findings) = (verified.key(), Findings::default());
         match self.copies.clone_anew(verified).await {
@@ -265,8 +265,7 @@ impl Rounds<'_> {
         Next::Done
     }
 
-    /// Tells the ledger of the `ended` tasks and of a demotion, restarts the pods that the owner names, and stores the start of a primary.
-    /// An error replaces the due times of the earlier steps.
+    /// Tells the ledger about the `ended` tasks and of a demotion, restarts the pods that the owner names, and stores the start of a primary. An error replaces the due times of the earlier steps.
     async fn conclude(
         &self,
         slice: &Slice,
@@ -294,7 +293,7 @@ impl Rounds<'_> {
         Ok(())
     }
 
-    /// The placement, if this host may apply it now. Otherwise reports the cause, and returns when the next round is due.
+    /// Returns the verified placement, if this host may apply it now. Otherwise reports the cause, and returns the time at which the next round is due.
     async fn admit<'p>(
         &'p self,
         slice: &'p Slice,
@@ -302,7 +301,7 @@ impl Rounds<'_> {
         placement: &'p AssignedPlacement,
     ) -> Result<Verified<'p>, Next> {
         let inventories = self.stores.inventories;
-        // The stopper is stopping the workload beside this round, whatever else is wrong with it.
+        // The stopper is stopping the workload concurrently with this round, whatever else is wrong with it.
         let runs_single = inventories.has(key, Inventory::stops_with_lease);
         if runs_single && !self.stores.ledger.holds_lease() {
             return Err(self.await_lease(key, placement));

@@ -1,10 +1,6 @@
 //! The round of a workload in its source, where another tool deploys the objects of its manifests.
 //!
-//! Hanse only labels these objects, so that the watches and the gateway see them. It applies the objects of the data driver, and holds
-//! the pods of a `Single` while another member may run the workload. [`fences`] gives these pods their fences, through [`admission`].
-//! [`trial`] proves beforehand that a fence gets its pass. [`database`] gives a `Cluster` its role in the same way. [`volumes`] notices
-//! deleted claims, and [`restore`] makes deleted objects again. [`takeover`] moves the source, with the [`records`] of Helm, and
-//! [`departure`] ends Hanse's part in it.
+//! Hanse only labels these objects, so that the watches and the gateway see them. It applies the objects of the data driver, and holds the pods of a `Single` while another member may run the workload. [`fences`] gives these pods their fences, through [`admission`]. [`trial`] proves beforehand that a fence gets its pass. [`database`] gives a `Cluster` its role in the same way. [`volumes`] notices deleted PVCs, and [`restore`] recreates deleted objects. [`takeover`] moves the source, with the [`records`] of Helm, and [`departure`] ends Hanse's part in the source.
 
 pub(super) mod admission;
 mod database;
@@ -43,7 +39,7 @@ use super::{
     stores::Stores,
 };
 
-/// The kinds without a health or an address.
+/// The kinds without a health status or an address.
 const PASSIVE_KINDS: [&str; 6] = [
     "ConfigMap",
     "PersistentVolumeClaim",
@@ -53,21 +49,21 @@ const PASSIVE_KINDS: [&str; 6] = [
     "ServiceAccount",
 ];
 
-/// No watch shows a deleted hold, or an object that an upgrade has made again without the labels.
+/// How often a source is checked. No watch shows a deleted hold, or an object that an upgrade has recreated without Hanse's labels.
 const CHECK_EVERY: Duration = Duration::from_secs(10);
 
 pub(super) struct Sources<'a> {
     pub(super) stores: &'a Stores<'a>,
 }
 
-/// This member's part for a workload with a source, before the round's objects are applied.
+/// This member's role for a workload with a source, before the round's objects are applied.
 pub(super) enum Part {
-    /// It is an ordinary host. The cause keeps it from becoming the source.
+    /// This member is an ordinary host. The string is the reason why it cannot become the source yet.
     Host(Option<String>),
     Source(Box<Prepared>),
-    /// It was the source, and still has that source's hold.
+    /// This member was the source, and still has that source's hold.
     Former(Box<Observed>, Pending),
-    /// It is to be the source, and may not touch the application yet.
+    /// This member is to be the source, and may not touch the application yet.
     Waiting(Pending),
 }
 
@@ -78,10 +74,10 @@ type Pending = Result<Option<String>, CallError>;
 pub(super) struct Prepared {
     observed: Observed,
     fencing: Option<Fencing>,
-    /// Whether its database has yet to take writes.
+    /// Whether the source's database has yet to take writes.
     awaits_promotion: bool,
     handover: Option<Handover>,
-    /// The claim that keeps the data from being copied.
+    /// The PVC that keeps the data from being copied.
     loss: Option<Wait>,
     /// Why a restore has not ended.
     restoring: Option<String>,
@@ -137,7 +133,7 @@ fn apply_nothing(built: &mut Built<'_>) {
 }
 
 impl Sources<'_> {
-    /// In the source, takes its objects out of `built`.
+    /// Determines this member's role. In the source, removes the objects that the other tool deploys from `built`.
     pub(super) async fn prepare(&self, built: &mut Built<'_>, awaits_promotion: bool) -> Part {
         let key = built.verified.key();
         if !built
@@ -194,7 +190,7 @@ impl Sources<'_> {
         Part::Source(Box::new(prepared))
     }
 
-    /// Records the source, sets its hold, and restores its objects. Returns the cause of a wait before the record.
+    /// Records the source, sets its hold, and restores its objects. Returns the cause of a wait that keeps the source from being recorded.
     async fn prepare_source(
         &self,
         built: &mut Built<'_>,
@@ -228,8 +224,7 @@ impl Sources<'_> {
         Ok(None)
     }
 
-    /// Whether the namespace's administrator consents. A consent stays for the objects and pods that it has covered, because `GitOps`
-    /// may prune the label. It also keeps the label for the webhook on the namespace.
+    /// Whether the namespace's administrator consents. A consent stays for the objects and pods that it has covered, because `GitOps` may prune the label. Also ensures that the namespace has the label that the webhook selects.
     async fn has_consent(
         &self,
         observed: &Observed,
@@ -340,7 +335,7 @@ impl Sources<'_> {
                 findings.unprepared = cause;
                 return Next::After(fences::CHECK_EVERY);
             }
-            // Until then, an object may have the replicas of the source, or may have left the release.
+            // Until the round has no findings, an object may have the replicas of the source, or may have left the release.
             Part::Former(observed, Ok(None))
                 if findings.is_empty() && findings.lingering.is_empty() =>
             {
@@ -394,7 +389,7 @@ impl Sources<'_> {
         }
     }
 
-    /// Lets the application's pods start, and with their fences. Returns the cause of a wait.
+    /// Lets the application's pods start, with their fences. Returns the cause of a wait.
     async fn run_pods(
         &self,
         holder: &Holder<'_>,
@@ -414,7 +409,7 @@ impl Sources<'_> {
                 .await?;
         }
         let is_prepared = findings.unprepared.is_none();
-        // A database that keeps its role keeps serving, so a refusal holds no pod.
+        // A database that keeps its role keeps serving, so a refusal blocks no pod.
         if let Err(error) = self
             .set_up_database(holder.key, observed, is_prepared)
             .await
@@ -438,14 +433,14 @@ impl Sources<'_> {
         Ok(pending)
     }
 
-    /// Whether a controller of the application may wait after a denied pod. Reads only the watches.
+    /// Whether a controller of the application may be backing off after a denied pod. Reads only the watch cache.
     fn has_backoff(&self, observed: &Observed) -> bool {
         let objects = observed.objects.iter();
         let mut live = objects.filter_map(|(id, _)| self.stores.live.get(id));
         live.any(|object| may_back_off(&object))
     }
 
-    /// Holds the pods of a `Single` that another member may start. Returns the cause of a wait.
+    /// Closes the hold on the pods of a `Single` that another member may start. Returns the cause of a wait.
     pub(super) async fn stop(
         &self,
         key: &WorkloadKey,
@@ -482,7 +477,7 @@ impl Sources<'_> {
     }
 }
 
-/// The applier gets its rights with its first object, and the hold comes before that object.
+/// Creates the applier's `RoleBinding`. The applier normally gets it with its first object, but the hold comes before that object.
 async fn bind(bindings: &Bindings, cluster: &Cluster, namespace: &str) -> Result<(), CallError> {
     if let Some(role) = &cluster.isolation.workload_role {
         bindings.ensure(&cluster.client, namespace, role).await?;

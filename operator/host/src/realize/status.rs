@@ -1,7 +1,6 @@
 //! The last step of a round: the report about a placement, which the uplink sends to the leader.
 //!
-//! [`Reporter`] gathers the facts: the [`health`] of the objects, the [`findings`] of the round, the trouble of [`pods`], and the
-//! state of the gateway, the data and the host names. [`report::build`] makes the report from them.
+//! [`Reporter`] gathers the facts: the [`health`] of the objects, the [`findings`] of the round, the problems of [`pods`], and the state of the gateway, the data and the host names. [`report::build`] makes the report from them.
 
 pub(super) mod findings;
 mod health;
@@ -30,13 +29,12 @@ use super::{state::copy::start::Pods, stores::Stores};
 
 pub(super) struct Reporter<'a> {
     pub(super) stores: &'a Stores<'a>,
-    /// The reports that the uplink has.
+    /// The reports that were last passed to the uplink.
     pub(super) reports: Mutex<Reports>,
 }
 
 impl Reporter<'_> {
-    /// Reports a placement that a round has applied, with the `warnings` about its specification. Returns when its findings or
-    /// its pods need another look.
+    /// Reports a placement that a round has applied, with the `warnings` about its specification. Returns the time at which its findings or its pods must be checked again.
     pub(super) async fn applied(
         &self,
         key: &WorkloadKey,
@@ -192,7 +190,7 @@ impl Reporter<'_> {
         })
     }
 
-    /// The warnings about claims that existed when the workload started here.
+    /// The warnings about PVCs that already existed when the workload started here.
     fn old_claims(&self, key: &WorkloadKey) -> Vec<String> {
         let inventories = self.stores.inventories.lock();
         let claims = inventories

@@ -50,7 +50,7 @@ impl Stores<'_> {
         Ok(chart.logins.as_ref().map(|logins| logins.secret(key)))
     }
 
-    /// Names that Secret in the pods of `object` that need it. `accounts` are the `ServiceAccounts` that may not exist in `namespace` yet.
+    /// Adds the workload's pull Secret to the pods of `object` that need it. `accounts` are the `ServiceAccounts` that may not exist in `namespace` yet.
     pub(crate) async fn add_pull_secret(
         &self,
         key: &WorkloadKey,
@@ -80,7 +80,7 @@ impl Stores<'_> {
         Ok(())
     }
 
-    /// Takes the default user off Hanse's containers in `object`, if the cluster's admission assigns the users of this workload.
+    /// Removes the default user from Hanse's containers in `object`, if the cluster's admission assigns the users of this workload.
     pub(crate) fn leave_users(&self, key: &WorkloadKey, object: &mut Value) {
         if let Some(fence) = &self.cluster.fence
             && self.inventories.has(key, |known| known.has_assigned_users)

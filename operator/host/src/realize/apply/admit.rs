@@ -37,8 +37,7 @@ impl Round<'_> {
         let before = self.inventory.clone();
         self.inventory.kept = None;
         for built in objects.iter_mut() {
-            // A kind that is not served yet may be by the time of its wave.
-            // A refusal is reported then too.
+            // A kind that is not served yet may be served by the time of its wave. A refusal is also reported only then.
             if self.screen(built).await.is_ok() {
                 self.admit_one(built).await;
             }
@@ -54,7 +53,7 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Checks that this host serves the object's kind and that the workload may bring it. Takes the namespace off a cluster-scoped object.
+    /// Checks that this host serves the object's kind and that the workload may create the object. Removes the namespace from a cluster-scoped object.
     pub(super) async fn screen(&self, built: &mut BuiltObject) -> Result<(), CallError> {
         let objects = self.stores.objects;
         let kind = objects.kind(&built.id.group_kind(), &built.version).await?;
@@ -75,7 +74,7 @@ impl Round<'_> {
         self.confine(built).await
     }
 
-    /// Enters an object into the inventory, unless somebody else made it.
+    /// Adds an object to the inventory, unless somebody else made it.
     pub(super) async fn admit_one(&mut self, built: &mut BuiltObject) {
         let entry = |made| Entry {
             version: built.version.clone(),
@@ -91,7 +90,7 @@ impl Round<'_> {
             || self.stores.live.is_of(&built.id, self.key());
         if let Some(known) = self.inventory.objects.get_mut(&built.id) {
             *known = entry(known.made);
-            // Since it was entered somebody else may have made it: it waits for its wave.
+            // An object is in the inventory while it waits for its wave, so somebody else may have created it since.
             if is_there || !known.made {
                 return;
             }
@@ -106,7 +105,7 @@ impl Round<'_> {
             None => !was_stopped,
             Some(found) => match self.owner_of(&found) {
                 Some(owner) if owner == *self.key() && is_adopted(&found) => {
-                    // It was taken over for an earlier workload of this name, and left.
+                    // An earlier workload of this name adopted the object, and left it behind.
                     if self.verified.spec().adopt == Adopt::Never && !is_handed_over(&found) {
                         return;
                     }
@@ -139,7 +138,7 @@ impl Round<'_> {
                     return;
                 }
                 None if self.replaces_stand_in(&found) => true,
-                // Somebody has taken the marks off.
+                // Somebody has removed Hanse's marks.
                 None if was_made && was_applied(&found) && !is_adopted(&found) => true,
                 None if is_namespace || self.may_adopt(built, &found).await => false,
                 Some(_) | None => return,
@@ -148,7 +147,7 @@ impl Round<'_> {
         self.inventory.objects.insert(built.id.clone(), entry(made));
     }
 
-    /// Whether `found` serves a reference as it is: the original in a cluster of the owner, or the copy of another workload of the tenant.
+    /// Whether `found` satisfies a reference unchanged: it is the original in a cluster of the owner, or the copy that another workload of the same owner and namespace has applied.
     fn stands_for_reference(
         &self,
         built: &BuiltObject,
@@ -167,7 +166,7 @@ impl Round<'_> {
             }
     }
 
-    /// Whether several releases use `found`, which another workload of the tenant has brought, or which the owner has in this cluster too.
+    /// Whether `found` is shared by several releases: another workload of the same owner and namespace has applied it, or the owner has it in this cluster too.
     fn shares(
         &self,
         built: &BuiltObject,
@@ -204,7 +203,7 @@ impl Round<'_> {
         (!is_left).then_some(owner)
     }
 
-    /// Whether an object that nobody's workload made may be taken over.
+    /// Whether an object that no workload created may be adopted.
     async fn may_adopt(&self, built: &BuiltObject, found: &DynamicObject) -> bool {
         match self.verified.spec().adopt {
             // A guest may not adopt the host's objects, whatever the guest writes.
@@ -231,8 +230,7 @@ impl Round<'_> {
         }
     }
 
-    /// Marks an object that existed before as adopted. A Namespace that existed before gets no marks at all: any number of
-    /// workloads may bring it.
+    /// Marks an object that existed before as adopted. A Namespace that existed before gets no marks at all: any number of workloads may include it.
     pub(super) fn mark_as_found(&self, built: &mut BuiltObject) {
         let entry = self.inventory.objects.get(&built.id);
         if entry.is_none_or(|entry| entry.made) {
@@ -280,7 +278,7 @@ impl Round<'_> {
         self.verified.fence().is_some() || commands.any(has_fences)
     }
 
-    /// Writes the inventory. This process knows it before the API server does, so that it can stop the objects that it is about to apply.
+    /// Writes the inventory. The cache is updated before the API server, so that this process can stop the objects that it is about to apply.
     pub(super) async fn write_inventory(&self) -> Result<(), (String, CallError)> {
         let known = self.inventory.clone();
         self.stores.inventories.put(self.key(), known);
@@ -288,7 +286,7 @@ impl Round<'_> {
         written.map_err(|error| ("inventory".to_owned(), error))
     }
 
-    /// Admits an object whose kind was not served when the round began, or says why it cannot be.
+    /// Admits an object whose kind was not served when the round began, or returns why the object cannot be admitted.
     pub(super) async fn admit_late(&mut self, built: &mut BuiltObject) -> Result<(), CallError> {
         self.screen(built).await?;
         self.admit_one(built).await;
@@ -340,7 +338,7 @@ impl Round<'_> {
     }
 }
 
-/// A warning if the object that serves a reference in member `here` has other contents than the original. It names no key and no value.
+/// A warning if the object that satisfies a reference in member `here` has other contents than the original. It names no key and no value.
 fn difference(id: &ObjectId, reference: &Value, found: &Value, here: &str) -> Option<String> {
     let source = reference["metadata"]["annotations"][REFERENCE_ANNOTATION].as_str()?;
     let differs = ["type", "data", "binaryData"]
@@ -380,7 +378,7 @@ pub(super) fn content(mut object: Value) -> Value {
         for field in SERVER_SET {
             metadata.remove(field);
         }
-        // An empty map is none.
+        // An empty map equals a missing map.
         metadata.retain(|_, value| value.as_object().is_none_or(|map| !map.is_empty()));
     }
     object

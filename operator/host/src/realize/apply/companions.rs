@@ -7,12 +7,11 @@ use tokio::time::Instant;
 
 use super::Round;
 
-/// After this long a companion may have another revision, so that a half-applied upgrade prevents no failover. A companion that is not
-/// ready counts as a refusal then, so that the main workload can move to another host.
+/// How long the main workload waits for a companion. Afterwards it accepts a companion at another revision, so that a half-applied upgrade prevents no failover. A companion that is not ready counts as a refusal then, so that the main workload can move to another host.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl Round<'_> {
-    /// Notes an awaited companion that is not ready. Returns whether there is none.
+    /// Adds a finding if an awaited companion is not ready. Returns whether the main workload may proceed.
     pub(super) fn await_companions(&mut self) -> bool {
         let mut lagging = self.lagging_companions();
         if lagging.is_empty() {
@@ -62,7 +61,7 @@ impl Round<'_> {
             .collect()
     }
 
-    /// A workload of the same chart that has yet to roll out this revision, in words.
+    /// Describes a workload of the same chart that has yet to roll out this revision.
     pub(super) fn unready_sibling(&self) -> Option<String> {
         let bundle = self.verified.spec().bundle.as_ref()?;
         let main = bundle.main_key(self.key());

@@ -30,7 +30,7 @@ impl Round<'_> {
         })
     }
 
-    /// Whether this host's administrator allows the workload cluster-scoped objects.
+    /// Whether this host's administrator allows the workload to have cluster-scoped objects.
     pub(super) async fn allows_cluster_scoped(&self) -> Result<bool, CallError> {
         let name = &self.verified.consent().namespace;
         Ok(!self.verified.is_guest()
@@ -49,8 +49,7 @@ impl Round<'_> {
     }
 }
 
-/// Server-side apply removes a label that its only manager leaves out. A workload could otherwise take over a label by raising the level, and
-/// then drop it. The label of a guest's namespace has the same manager, and is kept too.
+/// Keeps the pod security labels of a Namespace. Server-side apply removes a label that its only manager leaves out. A workload could otherwise take over a label by raising the level, and then drop it. The label of a guest's namespace has the same manager, and is kept too.
 fn keep_labels(built: &mut BuiltObject, current: &Namespace) {
     let is_managed = |key: &str| {
         let entries = current.managed_fields().iter();

@@ -1,4 +1,4 @@
-//! The replica counts of objects: set before anything else, unless an autoscaler decides them.
+//! Sets the replica counts of objects before anything else, unless an autoscaler decides them.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::realize::{
 };
 
 impl Round<'_> {
-    /// Scales and stops existing objects, once for each decision. No fault of any object may hold this up.
+    /// Scales and stops existing objects, once for each decision. No fault of any object may block this step.
     pub(super) async fn count_first(&mut self, objects: &[BuiltObject], absent: &[ObjectId]) {
         // An object of this name may be another workload's.
         let exists = |id: &ObjectId| self.inventory.objects.contains_key(id);
@@ -75,7 +75,7 @@ impl Round<'_> {
         })
     }
 
-    /// Leaves the count of a running object to its autoscaler.
+    /// Leaves the replica count of a running object to its autoscaler.
     pub(super) fn leave_count(&self, built: &mut BuiltObject, live: &Value) {
         let Some(count) = built.count.as_ref().filter(|count| count.replicas > 0) else {
             return;
@@ -85,7 +85,7 @@ impl Round<'_> {
         }
         let path = &count.path;
         match path.of(live) {
-            // Only Hanse has set it so far: a field that its only owner lets go of falls back to its default.
+            // Only Hanse has set the count so far. Under server-side apply, a field that its only manager omits falls back to its default.
             Some(found) if scaled_by(live, path).is_none() => {
                 path.set(&mut built.object, found.clone());
             }

@@ -1,5 +1,4 @@
-//! Takes the steps of a round up to the call that applies an object, and has the API server answer that call without storing the object.
-//! Nothing is stored but the applier's `RoleBinding`.
+//! Runs the steps of a round, but sends each apply as a server-side dry run. Nothing is stored but the applier's `RoleBinding`.
 //!
 //! A namespace or a CRD of an earlier wave does not exist yet, so an object that needs it is shown as it is written.
 
@@ -73,7 +72,7 @@ impl Round<'_> {
         }
     }
 
-    /// An object as it is and as it would be.
+    /// Returns the object before and after a dry run of its apply.
     async fn try_one(&mut self, built: &mut BuiltObject) -> Result<(Value, Value), CallError> {
         match self.screen(built).await {
             Err(CallError::NotFound { .. }) if self.defines(&built.id) => {
@@ -122,7 +121,7 @@ impl Round<'_> {
             })
     }
 
-    /// Whether the workload brings the definition of this object's kind.
+    /// Whether the workload includes the CRD of this object's kind.
     fn defines(&self, id: &ObjectId) -> bool {
         let mut manifests = self.verified.spec().manifests.iter();
         manifests.any(|manifest| manifest.defines() == Some(id.group_kind()))
@@ -149,7 +148,7 @@ impl Round<'_> {
     }
 }
 
-/// The difference as it is shown; `None` if there is none.
+/// The difference between two objects, as it is shown to the user; `None` if there is none.
 fn changed(before: Value, after: Value) -> Option<Effect> {
     let shown = |object: Value| match object {
         Value::Null => Value::Null,
@@ -189,7 +188,7 @@ fn overlaid(object: &Value, written: &Value) -> Value {
     }
 }
 
-/// Says only that an object changes, once [`MOST_SHOWN`] is used up.
+/// Replaces each difference that no longer fits into [`MOST_SHOWN`] with a note that the object changes.
 fn shorten(tried: &mut Tried) {
     let mut left = MOST_SHOWN;
     for effect in tried.objects.values_mut() {

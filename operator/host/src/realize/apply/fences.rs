@@ -27,7 +27,7 @@ impl Round<'_> {
             return Ok(());
         }
         let objects = self.stores.objects;
-        // Not from the watch: just after an upgrade that has listed nothing yet.
+        // Reads from the API server: just after an upgrade, the watch cache is still empty.
         let found = objects.get(&built.id, &built.version).await?;
         let live = serde_json::to_value(found).unwrap_or_default();
         if let Some(kept) =

@@ -15,7 +15,7 @@ use crate::realize::{
 };
 
 impl Round<'_> {
-    /// Changes the jobs that are known to be under Kueue. Moves them to `absent` if nothing may run here.
+    /// Drops `spec.suspend` from the jobs that Kueue is known to manage, and makes deletion their way to stop. Moves them to `absent` if nothing may run here.
     pub(super) fn leave_to_kueue(
         &mut self,
         objects: &mut Vec<BuiltObject>,
@@ -55,7 +55,7 @@ impl Round<'_> {
         if !(is_known || writes_suspend || self.has_operator_image(built)) {
             return Ok(false);
         }
-        // The watch has listed nothing just after a start of the operator.
+        // The watch cache is empty just after a start of the operator.
         let found = match self.stores.live.get(id) {
             Some(live) => Some(live),
             None => objects
@@ -85,13 +85,13 @@ impl Round<'_> {
         }
     }
 
-    /// Whether it is a custom job with a fence or a guard. These name the operator's image, and its templates are immutable.
+    /// Whether `built` is a custom job with a fence or a guard. These containers name the operator's image, and the job's templates are immutable.
     fn has_operator_image(&self, built: &BuiltObject) -> bool {
         let spec = self.verified.spec();
         built.id.group_kind().is_custom() && (spec.has_fences() || spec.data.is_some())
     }
 
-    /// Has the next round treat the job as Kueue's. Returns true.
+    /// Makes the next round treat the job as managed by Kueue. Returns true.
     fn note_kueue(&mut self, id: &ObjectId) -> bool {
         self.record.under_kueue.insert(id.clone());
         self.findings.waiting = Some(format!("{id} is being handed to Kueue").into());

@@ -1,4 +1,4 @@
-//! Notices when a workload starts on claims from an earlier stay in this cluster.
+//! Notices when a workload starts on PVCs from an earlier placement in this cluster.
 
 use hanse_core::workload::ScaleTarget;
 use tracing::warn;
@@ -14,7 +14,7 @@ use crate::realize::{
 };
 
 impl Round<'_> {
-    /// Whether the workload is placed here again before its objects from an earlier stay were removed.
+    /// Whether the workload is placed here again before its objects from an earlier placement were removed.
     pub(super) fn has_returned(&self) -> bool {
         let key = self.key();
         let applied = self.stores.inventories.read(key, |known| known.epoch);
@@ -24,7 +24,7 @@ impl Round<'_> {
         })
     }
 
-    /// Notes in the inventory an existing claim of an object that starts here. `before` is the inventory before this round.
+    /// Records in the inventory an existing PVC of an object that starts here. `before` is the inventory before this round.
     pub(super) async fn note_old_claims(&mut self, objects: &[BuiltObject], before: &Inventory) {
         let generation = self.verified.placement().generation;
         self.inventory
@@ -57,13 +57,13 @@ impl Round<'_> {
             return;
         }
         let Ok(claims) = list(self.stores.objects, &self.verified.consent().namespace).await else {
-            // The next round looks again.
+            // The next round retries the list.
             self.inventory
                 .elsewhere
                 .extend(starting.iter().map(|built| built.id.clone()));
             return;
         };
-        // A claim that was just made has no volume yet, and none of the annotations that binding adds.
+        // A PVC that was just created has no volume yet, and none of the annotations that binding adds.
         let bound = claims.into_iter().filter(|claim| {
             claim
                 .annotations
@@ -80,7 +80,7 @@ impl Round<'_> {
     }
 }
 
-/// Whether `claim` is this object, or is made from one of its templates.
+/// Whether the PVC `claim` is `built` itself, or was created from a template of `built`.
 fn uses(built: &BuiltObject, claim: &str) -> bool {
     let Some(templates) = built.object["spec"]["volumeClaimTemplates"].as_array() else {
         return built.id.name == claim;

@@ -1,4 +1,4 @@
-//! Keeps a workload's author from using the operator's rights on Secrets, accounts and policies of others.
+//! Keeps a workload's author from using the operator's permissions on Secrets, `ServiceAccount`s and policies of others.
 
 use hanse_core::rights::is_adoptable_without_consent;
 use hanse_crds::names;
@@ -39,8 +39,7 @@ impl Round<'_> {
         Err(CallError::Refused { code: 403, message })
     }
 
-    /// The object of this name, if it is somebody else's and has not consented. The inventory cannot tell: it names objects before they
-    /// are made, and after they were replaced.
+    /// The object of this name, if it is somebody else's and has not consented. The inventory cannot decide that: it names objects before they are created, and after they were replaced.
     async fn find_protected(
         &self,
         id: &ObjectId,

@@ -1,5 +1,4 @@
-//! Removes the objects that a placement no longer has. Most stay until their successors are ready, so that the old version keeps
-//! serving, and its pods can be made again, through a rollout that fails.
+//! Removes the objects that a placement no longer has. Most stay until their successors are ready, so that the old version keeps serving, and its pods can be recreated, during a rollout that fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +20,7 @@ use crate::realize::{
 const USED_BY_PODS: [&str; 3] = ["ConfigMap", "Secret", "ServiceAccount"];
 
 impl Round<'_> {
-    /// The objects of the inventory, in this namespace or in none, that the placement neither contains nor keeps.
+    /// The objects of the inventory, in this namespace or cluster-scoped, that the placement neither contains nor keeps.
     fn leftovers(&self, kept: &BTreeSet<ObjectId>) -> BTreeSet<ObjectId> {
         let here = &self.verified.consent().namespace;
         // The id of an object whose kind is not served yet has a namespace in any case.
@@ -91,7 +90,7 @@ impl Round<'_> {
             .any(|id| self.inventory.objects.contains_key(id))
     }
 
-    /// Removes the objects that left the list, as far as `objects` have taken their place.
+    /// Removes the objects that are no longer in the manifests, as far as `objects` have replaced them.
     pub(super) async fn prune(
         &mut self,
         objects: &[BuiltObject],
@@ -123,7 +122,7 @@ impl Round<'_> {
         let unstable = self.verified.fallback().map(|_| "the revision is stable");
         let mut due = BTreeSet::new();
         for id in leftovers {
-            // Old pods would answer in the place of the revision under test. A rollback needs all other objects as they were.
+            // Old pods would serve requests instead of the revision under test. A rollback needs all other objects as they were.
             let unstable = unstable.filter(|_| !id.group_kind().has_pods());
             match self.why_needed(&id, unready.as_deref().or(unstable)).await {
                 Some(until) => self
@@ -143,8 +142,7 @@ impl Round<'_> {
         }
     }
 
-    /// Deletes those claims among `due` that a new set of volumes must not meet: the primary's stores of claims that are gone, and the
-    /// copies of claims that the retention policy of their `StatefulSet` has deleted. Every other copy stays.
+    /// Deletes the PVCs in `due` that a new set of volumes must not reuse: the primary's stores of PVCs that are gone, and the copies of PVCs that the retention policy of their `StatefulSet` has deleted. Every other copy stays.
     async fn prune_scaled_away(&mut self, due: &mut BTreeSet<ObjectId>) {
         let (spec, key, objects) = (
             self.verified.spec(),
@@ -156,7 +154,7 @@ impl Round<'_> {
             .source
             .as_ref()
             .is_some_and(|source| source.runs);
-        // Below this level, a set of volumes leaves the workload although its claims still exist.
+        // Below this level, a set of volumes leaves the workload although its PVCs still exist.
         let slice = self.stores.ledger.slice();
         let has_lost_claims = is_running_source
             && slice.is_some_and(|slice| slice.federation.level >= Level::KEPT_COPIES);
@@ -194,7 +192,7 @@ impl Round<'_> {
         Some(format!("{} is ready", unready.id))
     }
 
-    /// The event that a leftover waits for; `None` if it can go.
+    /// The event that a leftover waits for; `None` if the leftover can be deleted now.
     async fn why_needed(&self, id: &ObjectId, unready: Option<&str>) -> Option<String> {
         let objects = self.stores.objects;
         let live = self.stores.live.get(id);
@@ -206,7 +204,7 @@ impl Round<'_> {
             .iter()
             .flat_map(|manifest| references(manifest.object()))
             .collect();
-        // Its successor could not start beside it.
+        // The successor of an object with host ports could not start while that object runs.
         let has_host_ports = live
             .as_ref()
             .map(|live| live["spec"].to_string())
@@ -240,8 +238,7 @@ impl Round<'_> {
         }
     }
 
-    /// Removes the objects in another namespace than this host gives the workload now, after its terms have changed. Returns whether
-    /// none is left there.
+    /// Removes the objects from the workload's former namespace, after a change of this host's terms gave the workload another namespace. Returns whether no object is left there.
     pub(super) async fn leave_namespaces(&mut self) -> bool {
         let here = &self.verified.consent().namespace;
         let is_elsewhere = |id: &ObjectId| !id.namespace.is_empty() && id.namespace != *here;
@@ -295,7 +292,7 @@ impl Round<'_> {
         pending
     }
 
-    /// Returns the first object that is still being deleted, in words.
+    /// Removes `ids`. Returns a message about the first object that is still being deleted.
     pub(super) async fn remove(
         &mut self,
         ids: &BTreeSet<ObjectId>,

@@ -1,7 +1,6 @@
-//! Starts the schedule of a `CronJob` anew when this member takes it over.
+//! Recreates a `CronJob` when this member takes it over.
 //!
-//! Kubernetes makes up for the last time that a suspended `CronJob` missed, but the former host has run that time. A new `CronJob` has missed
-//! no time.
+//! Kubernetes catches up on the last run that a suspended `CronJob` missed, but the former host has already done that run. A new `CronJob` has missed no run.
 
 use hanse_operator_member::cluster::CallError;
 
@@ -12,7 +11,7 @@ use crate::realize::{
 };
 
 impl Round<'_> {
-    /// Notes in the inventory each `CronJob` that is suspended here while another member runs it.
+    /// Records in the inventory each `CronJob` that is suspended here while another member runs it.
     pub(super) fn note_schedules(&mut self, objects: &[BuiltObject]) {
         let (is_standby, has_returned) = (self.verified.placement().prepared, self.has_returned());
         for built in objects.iter().filter(|built| is_cron_job(&built.id)) {
@@ -24,7 +23,7 @@ impl Round<'_> {
         }
     }
 
-    /// Deletes a noted `CronJob` that is to run here now. Returns whether it still exists, and so must not be applied yet.
+    /// Deletes a recorded `CronJob` that is to run here now. Returns whether it still exists, and so must not be applied yet.
     pub(super) async fn clear_schedule(&mut self, built: &BuiltObject) -> Result<bool, CallError> {
         let BuiltObject { id, version, .. } = built;
         if self.verified.placement().prepared || !has_stale_schedule(&self.inventory, id) {
@@ -35,7 +34,7 @@ impl Round<'_> {
             self.recreate(id, version).await?;
             return Ok(true);
         }
-        // The note goes first. Otherwise a later process would delete the new object with its Jobs.
+        // The inventory forgets the CronJob before it is created again. Otherwise a later process would delete the new object with its Jobs.
         self.inventory.elsewhere.remove(id);
         if let Err((_, error)) = self.write_inventory().await {
             self.inventory.elsewhere.insert(id.clone());
@@ -49,7 +48,7 @@ fn is_cron_job(id: &ObjectId) -> bool {
     id.is("batch", "CronJob")
 }
 
-/// Whether it is a noted `CronJob` that Hanse made. An adopted object is never deleted.
+/// Whether `id` is a recorded `CronJob` that Hanse made. An adopted object is never deleted.
 fn has_stale_schedule(inventory: &Inventory, id: &ObjectId) -> bool {
     is_cron_job(id)
         && inventory.elsewhere.contains(id)

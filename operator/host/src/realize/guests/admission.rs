@@ -1,4 +1,4 @@
-//! Holds a verified guest workload to the limits of its grant.
+//! Checks a verified guest workload against the limits of its grant.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ pub(crate) enum Unadmitted {
 }
 
 impl Guests<'_> {
-    /// Checks the limits and books the usage under a single lock, so that two rounds cannot both take the last namespace.
+    /// Checks the limits and records the usage under a single lock, so that two rounds cannot both take the last namespace.
     pub(crate) fn admit(&self, verified: &mut Verified<'_>) -> Result<(), Unadmitted> {
         let (terms, workloads) = (self.stores.terms, self.stores.workloads);
         if !verified.is_guest() {
@@ -50,13 +50,13 @@ impl Guests<'_> {
         drop(inventories);
         verified.set_stay(stay);
         if before != Some(stay) {
-            // A round without a record stores the inventory.
+            // Dropping the record makes the round store the inventory.
             workloads.with(verified.key(), |state| state.record.take());
         }
         Ok(())
     }
 
-    /// Whether this host would also take a Job among the workload's manifests.
+    /// Whether this host would also accept a Job among the workload's manifests.
     pub(crate) fn may_run_jobs(&self, verified: &Verified<'_>) -> bool {
         let mut kinds = verified.spec().kinds();
         kinds.insert(GroupKind {
@@ -70,7 +70,7 @@ impl Guests<'_> {
                 .is_some_and(|it| it.rules(verified.key(), &kinds).is_some())
     }
 
-    /// Checks the limits for a trial, and books nothing.
+    /// Checks the limits for a trial, and records no usage.
     pub(crate) fn would_admit(&self, verified: &Verified<'_>) -> Result<(), Unadmitted> {
         let terms = self.stores.terms;
         if !verified.is_guest() {
@@ -81,7 +81,7 @@ impl Guests<'_> {
     }
 }
 
-/// The rules of the guest workload's grant, if the workload keeps them. Books nothing.
+/// The rules of the guest workload's grant, if the workload complies with them. Records no usage.
 fn check<'a>(
     hosting: &'a Hosting,
     verified: &Verified<'_>,

@@ -1,7 +1,6 @@
 //! Deletes the objects of a guest under notice.
 //!
-//! Unlike a removal, an eviction is not the guest's to steer: all waves go at once, so that a finalizer holds up no other object, and no
-//! annotation keeps an object that runs pods or takes traffic. Volumes stay, and so do other objects that a move would retain.
+//! Unlike a removal, an eviction is outside the guest's control: all waves are deleted at once, so that a finalizer blocks no other object, and no annotation keeps an object that runs pods or takes traffic. Volumes stay, and so do other objects that a move would retain.
 
 use hanse_core::{
     grant::takes_traffic,
@@ -32,7 +31,7 @@ pub(crate) enum Scope {
 }
 
 impl Guests<'_> {
-    /// Returns the deletions that are pending or have failed.
+    /// Deletes the guest's objects in `scope`. Returns the deletions that are pending or have failed.
     pub(crate) async fn evict(
         &self,
         key: &WorkloadKey,
@@ -78,7 +77,7 @@ impl Guests<'_> {
             Scope::Active => is_active,
         };
         if !goes {
-            // It leaves the inventory, so no lease will stop it any more.
+            // The object leaves the inventory, so the end of a lease will no longer stop it.
             if let (Scope::All, Some(how)) = (scope, stop) {
                 objects.stop(&Running::new(id, entry, how)).await?;
             }

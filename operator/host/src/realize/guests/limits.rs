@@ -39,21 +39,21 @@ const PRIVATE_V4: [&str; 6] = [
     "192.168.0.0/16",
 ];
 
-/// The same of IPv6 (RFC 4193, 4291).
+/// The private and link-local ranges of IPv6 (RFC 4193, 4291).
 const PRIVATE_V6: [&str; 2] = ["fc00::/7", "fe80::/10"];
 
-/// The `spec` of each object; `None` if the object should not exist.
+/// The `spec` of each object that limits a guest; `None` if the object should not exist.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Limits {
     quota: Option<Value>,
     defaults: Option<Value>,
     egress: Option<Value>,
-    /// A policy of its own, which stays as long as `egress`: fenced pods may outlive their placement, and end without an answer.
+    /// A separate `NetworkPolicy` for fences, which stays as long as `egress`: fenced pods may outlive their placement, and stop if they get no answer.
     fences: Option<Value>,
 }
 
 impl Limits {
-    /// `operators` is the namespace of this member's operators, if the guest has fence sidecars that ask them.
+    /// Builds the limits of a grant. `operators` is the namespace of this member's operators, if the guest has fence sidecars that ask them.
     pub(super) fn of(
         GuestLimits { quota, egress, .. }: &GuestLimits,
         operators: Option<&str>,
@@ -88,7 +88,7 @@ impl Limits {
         }
     }
 
-    /// Makes them so in the namespace of this consent.
+    /// Applies these limits to the namespace of `consent`.
     pub(super) async fn apply(&self, client: &Client, consent: &Consent) -> Result<(), CallError> {
         let namespace = &consent.namespace;
         keep::<LimitRange>(client, namespace, GUEST_LIMITS, self.defaults.as_ref()).await?;
@@ -111,7 +111,7 @@ pub(crate) fn quota_objects(granted: &GuestLimits) -> Vec<Value> {
     specs.filter_map(|(kind, spec)| Some(json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": GUEST_LIMITS}, "spec": spec?}))).collect()
 }
 
-/// Applies the object of this kind with this `spec`, or deletes it.
+/// Applies the object of this kind with this `spec`, or deletes the object if `spec` is `None`.
 async fn keep<K>(
     client: &Client,
     namespace: &str,
@@ -138,9 +138,9 @@ where
         .map(drop)
 }
 
-/// Pods reach the admin port in the operators' namespace.
+/// Returns a `NetworkPolicy` spec that lets pods reach the admin port in the operators' namespace.
 fn to_operators(namespace: &str) -> Value {
-    // By the namespace alone: the labels of the operators' pods depend on the release, and standbys have other labels.
+    // Selects by the namespace alone: the labels of the operators' pods depend on the release, and standbys have other labels.
     let rule = json!({
         "to": [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}}],
         "ports": [{"protocol": "TCP", "port": ADMIN_PORT}],
@@ -148,7 +148,7 @@ fn to_operators(namespace: &str) -> Value {
     json!({"podSelector": {}, "policyTypes": ["Egress"], "egress": [rule]})
 }
 
-/// Pods reach one another, any DNS server, and public addresses outside the cluster.
+/// Returns a `NetworkPolicy` spec that lets pods reach one another, any DNS server, and public addresses outside the cluster.
 fn public_only(cluster_networks: &[Network]) -> Value {
     let [dns, unprivileged_dns] = hanse_core::isolation::dns_rules();
     let all_but_own = |all: &str, private: &[&str], is_ipv6: bool| {

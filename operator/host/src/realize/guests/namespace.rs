@@ -23,15 +23,13 @@ use tracing::info;
 use super::limits::Limits;
 use crate::realize::{build::verify::Verified, objects::inventory};
 
-/// How long a namespace that was just made or found is not read again. A change of its labels is reverted with a later placement there.
-/// Its deletion shows when an object cannot be made in it.
+/// How long a namespace that was just created or read is cached. A change of its labels is reverted with a later placement there. Its deletion is noticed when an object cannot be created in it.
 const FRESH: Duration = Duration::from_secs(30);
 
-/// The namespaces of placements, as far as this process has just seen them: with many placements at once, each namespace is asked for
-/// and made once.
+/// A short-lived cache of the namespaces of placements, so that with many placements at once each namespace is read and created only once.
 #[derive(Debug, Default)]
 pub(crate) struct Namespaces {
-    /// Read while a placement gets its inventory and its namespace; written while a namespace that is no longer used is removed.
+    /// Read-locked while a placement gets its inventory and its namespace; write-locked while a namespace that is no longer used is removed.
     usage: RwLock<()>,
     fresh: Mutex<BTreeMap<String, Fresh>>,
 }
@@ -39,7 +37,7 @@ pub(crate) struct Namespaces {
 /// A namespace, and the limits of the guest that it was made for.
 type Applied = (Value, Option<Limits>);
 
-/// A namespace that is as it should be.
+/// The cache entry of a namespace that is up to date.
 #[derive(Debug)]
 struct Fresh {
     applied: Applied,
@@ -47,7 +45,7 @@ struct Fresh {
     since: Instant,
 }
 
-/// The user of a namespace's name.
+/// The party that uses the namespace with a given name.
 #[derive(Debug, Clone, PartialEq)]
 enum User {
     /// The namespace does not exist.
@@ -66,8 +64,7 @@ impl User {
         Ok(guest.map_or(Self::Host, Self::Guest))
     }
 
-    /// Refuses the namespace of another owner's guests. Refuses the host's namespace if Hanse is to guard it: the limits of the grant would
-    /// not hold there.
+    /// Refuses the namespace of another owner's guests. Refuses the host's namespace if Hanse has to enforce a grant in it: the limits of the grant would not apply there.
     fn admit(&self, key: &WorkloadKey, consent: &Consent) -> Result<(), CallError> {
         let (label, owner) = (names::GUEST_LABEL, &key.owner);
         let message = match self {
@@ -88,19 +85,19 @@ impl User {
 }
 
 impl Namespaces {
-    /// No namespace is removed until this is dropped.
+    /// Returns a guard that blocks the removal of namespaces until it is dropped.
     pub(crate) async fn keep(&self) -> RwLockReadGuard<'_, ()> {
         self.usage.read().await
     }
 
-    /// No namespace is made until this is dropped.
+    /// Clears the cache, and returns a guard that blocks the creation of namespaces until it is dropped.
     pub(crate) async fn remove(&self) -> RwLockWriteGuard<'_, ()> {
         let guard = self.usage.write().await;
         self.fresh.lock().clear();
         guard
     }
 
-    /// It is to be looked at again.
+    /// Drops the namespace from the cache, so that the next round reads it from the API server.
     pub(crate) fn forget(&self, name: &str) {
         self.fresh.lock().remove(name);
     }
@@ -119,9 +116,7 @@ impl Namespaces {
         user.admit(verified.key(), consent)
     }
 
-    /// Makes the namespace of a placement. The namespace of the host's own owner only has to exist. The namespace of a
-    /// guest is labelled with the pod security level of its grant, and gets the limits in that. A namespace
-    /// that somebody else made keeps its labels.
+    /// Makes the namespace of a placement. The namespace of the host's own owner only has to exist. The namespace of a guest is labelled with the pod security level of its grant, and gets the limits of that grant. A namespace that somebody else made keeps its labels.
     pub(crate) async fn make(
         &self,
         cluster: &Cluster,
@@ -160,7 +155,7 @@ impl Namespaces {
         if verified.is_guest() && name != verified.key().namespace.as_str() {
             leave_kept_name(client, verified.key()).await?;
         }
-        // To apply another namespace would take away the labels that a workload has given it.
+        // Only a guest's namespace is applied. Applying any other namespace would remove the labels that a workload has given it.
         if let Some(limits) = limits {
             bounded(api(client).patch(name, &applying(), &Patch::Apply(namespace))).await?;
             limits.apply(client, consent).await?;
@@ -194,7 +189,7 @@ impl Namespaces {
 async fn create_or_find(client: &Client, namespace: &Value) -> Result<User, CallError> {
     let namespace: Namespace = serde_json::from_value(namespace.clone()).unwrap_or_default();
     let name = namespace.name_any();
-    // An admission policy may refuse even to ask for a namespace that exists.
+    // An admission policy may deny the create request even for a namespace that exists, so the namespace is read first.
     let user = User::of(client, &name).await?;
     if user != User::Nobody {
         return Ok(user);
@@ -205,7 +200,7 @@ async fn create_or_find(client: &Client, namespace: &Value) -> Result<User, Call
     }
 }
 
-/// Notes that a guest no longer uses the namespace with its own name, whose claims are outdated from now on.
+/// Records that a guest no longer uses the namespace with its original name, whose PVCs are outdated from now on.
 async fn leave_kept_name(client: &Client, key: &WorkloadKey) -> Result<(), CallError> {
     let (api, name) = (api(client), key.namespace.as_str());
     let is_kept = |found: Namespace| {
@@ -220,7 +215,7 @@ async fn leave_kept_name(client: &Client, key: &WorkloadKey) -> Result<(), CallE
     Ok(())
 }
 
-/// Notes that something in a namespace made for a guest stays without its workload.
+/// Annotates a guest's namespace to record that an object in it stays without its workload.
 pub(crate) async fn keep(client: &Client, name: &str) -> Result<(), CallError> {
     let patch = json!({"metadata": {"annotations": {names::KEEPS_ANNOTATION: names::TRUE}}});
     let (api, merging, patch) = (api(client), merging(), Patch::Merge(&patch));
@@ -228,8 +223,7 @@ pub(crate) async fn keep(client: &Client, name: &str) -> Result<(), CallError> {
     optional(kept).await.map(drop)
 }
 
-/// Whether a namespace has claims that no owner will delete. The claims of a `StatefulSet` are in no inventory. A namespace whose claims
-/// the operator may not list counts as having claims.
+/// Whether a namespace has PVCs that no owner will delete. The PVCs of a `StatefulSet` are in no inventory. A namespace whose PVCs the operator may not list counts as having PVCs.
 async fn has_claims(client: &Client, namespace: &str) -> Result<bool, CallError> {
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
     let stays = |claim: &PersistentVolumeClaim| {

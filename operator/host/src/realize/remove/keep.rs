@@ -1,7 +1,6 @@
-//! Keeps the claims and Secrets of a deleted workload whose source may have lost the original (docs/adr/0062).
+//! Keeps the PVCs and Secrets of a deleted workload whose source may have lost the original (docs/adr/0062).
 //!
-//! The time is an annotation on these objects, and this member's clock decides. So no leader can shorten it, and the cluster's
-//! administrator can change it.
+//! The expiry time is an annotation on these objects, and this member's clock decides. So no leader can shorten it, and the cluster's administrator can change it.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -28,13 +27,13 @@ use crate::realize::{
     status::findings::WATCH_FAILED,
 };
 
-/// A slip before a weekend or a short holiday is noticed within a week.
+/// How long a copy is kept. A mistake before a weekend or a short holiday is noticed within a week.
 const KEPT_FOR: SignedDuration = SignedDuration::from_hours(7 * 24);
 
-/// How soon a host notices that its administrator has deleted a kept copy, or has changed its time.
+/// How soon a host notices that its administrator has deleted a kept copy, or has changed its expiry time.
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 
-/// The Secret of a mover has no value of the application.
+/// Whether `id` is a Secret to keep. The Secret of a mover holds no data of the application.
 fn is_kept_secret(id: &ObjectId, key: &WorkloadKey) -> bool {
     id.is("", "Secret") && !is_added_by_driver(&id.name, key)
 }
@@ -52,8 +51,7 @@ fn kept_objects(key: &WorkloadKey, inventory: &Inventory, kept: &Kept) -> Vec<Ob
 }
 
 impl Remover<'_> {
-    /// Removes all objects but the claims and Secrets. Returns the state in words, and the pause until the next look; `None` once nothing
-    /// is kept any more.
+    /// Removes all objects but the PVCs and Secrets. Returns a status message and the pause until the next check; `None` once nothing is kept any more.
     pub(super) async fn keep_copy(
         &self,
         key: &WorkloadKey,
@@ -94,7 +92,7 @@ impl Remover<'_> {
         }))
     }
 
-    /// The claims that the workload has made here, or whose owner it has made. `None` if it has no object here.
+    /// Finds the PVCs that the workload has created here, or whose owner object it has created. `None` if the workload has no object here.
     async fn find_copy(
         &self,
         key: &WorkloadKey,
@@ -122,7 +120,7 @@ impl Remover<'_> {
         }))
     }
 
-    /// Returns the first object that is still being deleted.
+    /// Removes the objects that are not kept. Returns the first object that is still being deleted.
     async fn remove_the_rest(
         &self,
         key: &WorkloadKey,
@@ -151,8 +149,7 @@ impl Remover<'_> {
         Ok(())
     }
 
-    /// The latest time on the copy's claims, or on its Secrets if it never had a claim. `None` if these objects are gone. An object
-    /// without a readable time stays.
+    /// The latest expiry time on the copy's PVCs, or on its Secrets if it never had a PVC. `None` if these objects are gone. An object whose expiry time cannot be parsed stays.
     async fn kept_until(
         &self,
         key: &WorkloadKey,
@@ -206,7 +203,7 @@ impl Remover<'_> {
         Ok(())
     }
 
-    /// Ends a kept copy after the removal of its workload's objects. With `keep`, or with a retention of their own, claims stay for good.
+    /// Ends a kept copy after the removal of its workload's objects. With `keep`, or with a retention of their own, PVCs stay for good.
     pub(super) async fn end_copy(&self, kept: &Kept, keep: Keep) -> Result<(), CallError> {
         for name in &kept.claims {
             let id = ObjectId::named(&kept.namespace, ("", CLAIM), name);
@@ -225,7 +222,7 @@ impl Remover<'_> {
         Ok(())
     }
 
-    /// Takes the time off the objects of a kept copy whose workload is placed here again.
+    /// Removes the expiry annotation from the objects of a kept copy whose workload is placed here again.
     pub(in crate::realize) async fn resume_copy(&self, key: &WorkloadKey) -> Result<(), CallError> {
         let ids = self.stores.inventories.read(key, |known| {
             Some(kept_objects(key, known, known.kept.as_deref()?))

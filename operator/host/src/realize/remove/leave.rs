@@ -1,4 +1,4 @@
-//! The application that outlives a deletion, and is to run without Hanse.
+//! Prepares an application that outlives the deletion of its workload to run without Hanse.
 
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ use serde_json::json;
 use super::Remover;
 use crate::realize::objects::{inventory::Inventory, marks::workload_of, used::retention};
 
-/// The longest time for which a deletion waits until the controllers have replaced the pods with a fence.
+/// The longest time for which a deletion waits until the controllers have replaced the fenced pods.
 const REPLACED_WITHIN: Duration = Duration::from_mins(5);
 
 impl Remover<'_> {
-    /// Takes the fence and the data driver out of each object that stays in the last host.
+    /// Removes the fence and the data driver's additions from each object that stays in the last host.
     pub(super) async fn make_plain(
         &self,
         key: &WorkloadKey,
@@ -55,7 +55,7 @@ impl Remover<'_> {
         Ok(())
     }
 
-    /// Replaces the pods with a fence in a source, which mount the movers' stores. Returns the cause of a wait.
+    /// In a source, replaces the fenced pods, which mount the movers' stores. Returns the cause of a wait.
     pub(super) async fn unfence_source(
         &self,
         key: &WorkloadKey,
@@ -68,7 +68,7 @@ impl Remover<'_> {
         self.sources.replace_fenced(key, observed).await
     }
 
-    /// The cause of a wait while a pod that stays still needs passes. These end with the confirmation of the removal.
+    /// Returns the cause of a wait while a pod that stays still needs passes for its fence. The passes end when the removal is confirmed.
     pub(super) async fn await_fences(
         &self,
         key: &WorkloadKey,

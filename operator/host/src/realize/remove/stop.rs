@@ -1,9 +1,6 @@
-//! Stops `Single` workloads once this member's lease and their permits are over, because another member may start them then. It also
-//! stops workloads with `failover.onDisconnect: Stop`.
+//! Stops `Single` workloads once this member's lease and their permits are over, because another member may start them then. Also stops workloads with `failover.onDisconnect: Stop`.
 //!
-//! It needs the inventories and this cluster's API server, and nothing else: no slice, no specification, no round. So
-//! nothing that is wrong with a workload, and no earlier call of a round, holds it up, and a process that was started
-//! inside a partition stops the objects that an earlier process left running. An object that runs again is stopped again.
+//! The [`Stopper`] needs the inventories and this cluster's API server, and nothing else: no slice, no specification, no round. So nothing that is wrong with a workload, and no earlier call of a round, blocks it, and a process that was started inside a partition stops the objects that an earlier process left running. An object that runs again is stopped again.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,17 +32,16 @@ use crate::realize::{
     stores::Stores,
 };
 
-/// How soon an object is stopped again that could not be stopped, or runs again.
+/// The retry interval for an object that could not be stopped, or runs again.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// The longest that one object may take before all are looked at again.
+/// The timeout for stopping one object, so that all objects are checked again soon.
 const STOPS_WITHIN: Duration = Duration::from_secs(3);
 
-/// Objects stopped at once: enough to hide the latency of an API server.
+/// The number of objects that are stopped concurrently: enough to hide the latency of an API server.
 const AT_ONCE: usize = 64;
 
-/// How long a process that finds its lease long over may take to attach before it holds a source. That source has run without an operator,
-/// so it was not replaced if a follower reached it.
+/// How long a new process whose lease expired long ago may try to attach to a voter before it closes the hold of a source. That source has run without an operator, so it was not replaced if a follower reached it.
 const ATTACHES_WITHIN: Duration = Duration::from_secs(5);
 
 pub(crate) struct Stopper<'a> {
@@ -59,12 +55,12 @@ pub(crate) struct Stopped {
     since: Instant,
     /// The placement that ran, if this process knew it.
     placement: Option<(Epoch, Generation)>,
-    /// Each object that had replicas, with its version.
+    /// Each object that had replicas, with its API version and replica count.
     counts: Vec<(ObjectId, String, Count)>,
 }
 
 impl Stopper<'_> {
-    /// Keeps these workloads stopped while this member's lease is over. Runs until it is dropped.
+    /// Keeps the workloads that stop with the lease stopped while this member's lease is over. Runs until the future is dropped.
     pub(crate) async fn keep_stopped(&self) {
         // The objects that were stopped since the lease ended, and have not been seen to run since.
         let mut stopped = BTreeSet::new();
@@ -100,7 +96,7 @@ impl Stopper<'_> {
         }
     }
 
-    /// The workloads that must not run, and the time of the next look.
+    /// The workloads that must not run, and the time of the next check.
     fn due(&self, began: Instant) -> (Vec<WorkloadKey>, Instant) {
         let (mut due, mut wait) = (Vec::new(), AGAIN);
         let inventories = self.stores.inventories.lock();
@@ -160,8 +156,7 @@ impl Stopper<'_> {
         }
     }
 
-    /// Starts a workload again that has kept its placement. A fault that did not keep it from running, such as a mover that cannot start,
-    /// must not keep it stopped. After a failure, the round starts it.
+    /// Starts a workload again that has kept its placement. A fault that did not keep it from running, such as a mover that cannot start, must not keep it stopped. If a call here fails, the round starts the workload.
     pub(crate) async fn undo(&self, key: &WorkloadKey, placement: &AssignedPlacement) {
         let ledger = self.stores.ledger;
         let Some(stopped) = ledger
@@ -221,7 +216,7 @@ impl Stopper<'_> {
         let mut standing = self.stores.uplink.standing();
         let ends = standing.borrow().lease_ends;
         if let Some(ends) = ends {
-            // A suspend of the machine ends it early.
+            // A suspend of the machine ends the lease early.
             let is_closed = timeout_at(
                 ends,
                 standing.wait_for(|standing| standing.lease_ends < Some(ends)),
@@ -260,7 +255,7 @@ impl Stopper<'_> {
         running
     }
 
-    /// Whether its fences keep its pods frozen, so that these can go on when the lease returns.
+    /// Whether the workload's fences keep its pods frozen, so that the pods can resume when the lease returns.
     fn is_frozen(&self, key: &WorkloadKey, inventory: &Inventory) -> bool {
         inventory
             .permit

@@ -1,8 +1,6 @@
-//! A stray is a workload that runs here by a decision that the ledger lacks. The ledger went on without a majority of its voters
-//! (docs/adr/0026), or another operator of this member has confirmed the removal.
+//! A stray is a workload that runs here by a decision that the ledger lacks. That happens if the ledger continued without a majority of its voters (docs/adr/0026), or if another operator of this member has confirmed the removal.
 //!
-//! A stray has neither a placement nor a removal, and a host deletes nothing without a removal. So the host asks. If the ledger knows the
-//! workload, it answers with a removal. A workload that the ledger does not know stays.
+//! A stray has neither a placement nor a removal, and a host deletes nothing without a removal. So the host asks the ledger. If the ledger knows the workload, it answers with a removal. A workload that the ledger does not know stays.
 
 use std::time::Duration;
 
@@ -12,16 +10,16 @@ use tracing::warn;
 
 use crate::realize::{ledger::Ledger, objects::inventories::Inventories};
 
-/// When a host asks first: by then a lost workload has been placed anew, perhaps here.
+/// The delay before a host first asks about strays: by then a lost workload has been placed anew, perhaps here.
 const FIRST: Duration = Duration::from_mins(1);
 
-/// The longest pause between two questions. Each is an entry of the ledger for each workload.
+/// The longest pause between two questions. Each question adds one ledger entry per stray.
 const LONGEST: Duration = Duration::from_hours(1);
 
 /// How long the ledger may take to answer.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
 
-/// Proposes each stray to the ledger, with growing pauses. Runs until it is dropped.
+/// Proposes each stray to the ledger, with growing pauses. Runs until the future is dropped.
 pub(crate) async fn ask_about_strays(ledger: Ledger<'_>, inventories: &Inventories<'_>) {
     let mut pause = FIRST;
     loop {
@@ -44,7 +42,7 @@ pub(crate) async fn ask_about_strays(ledger: Ledger<'_>, inventories: &Inventori
     }
 }
 
-/// The workloads with an inventory and without a row.
+/// The workloads with an inventory and without a placement or a removal in the slice.
 fn strays<'a>(
     inventories: impl Iterator<Item = &'a WorkloadKey>,
     slice: &Slice,

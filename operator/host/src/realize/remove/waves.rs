@@ -1,4 +1,4 @@
-//! Removes objects from this cluster: in the reverse order of their application, a wave gone before the next is touched.
+//! Removes objects from this cluster, in the reverse order of their waves. Each wave must be gone before the next wave is deleted.
 //!
 //! An object stays if Hanse did not make it, if others still use it, or if the removal keeps it.
 
@@ -51,9 +51,9 @@ enum Fate {
 pub(crate) struct Terms {
     pub(crate) departure: Departure,
     pub keep: Keep,
-    /// The objects that another workload of the same tenant wants here: it gets them as they are.
+    /// The objects that another workload of the same owner and namespace wants here. That workload gets them unchanged.
     pub(crate) heirs: BTreeMap<ManifestId, WorkloadKey>,
-    /// Whether another copy of it starts elsewhere, beside which none may run here.
+    /// Whether another copy of the workload starts elsewhere, so that no pod may keep running here.
     pub(crate) moves: bool,
 }
 
@@ -67,7 +67,7 @@ pub(crate) async fn remove(
 ) -> Result<Removed, CallError> {
     let mut waves: BTreeMap<u8, Vec<(ObjectId, Entry)>> = BTreeMap::new();
     for (id, entry) in inventory.objects.iter().filter(|(id, _)| ids.contains(id)) {
-        // An owner of claims is gone only after these claims, which wait for the movers that mount them.
+        // Movers are deleted first: an owner of PVCs is gone only after its PVCs, which wait for the movers that mount them.
         let is_mover = id.is("apps", "Deployment") && is_added_by_driver(&id.name, key);
         let wave = waves
             .entry(if is_mover { u8::MAX } else { entry.wave })
@@ -124,7 +124,7 @@ async fn remove_one(
         }
         objects.unfence(id, version, &object).await?;
     }
-    // A running object that Hanse made is made anew for the other workload, because its own workload is about to start elsewhere.
+    // A running object that Hanse made is recreated for the other workload, because its own workload is about to start elsewhere.
     let passes_on = stops || !terms.moves || stop_of(entry, &object) == Some(Stop::Nothing);
     if let Some(heir) = heirs.get(&id.manifest()).filter(|_| passes_on) {
         objects.hand_over(id, version, heir, entry.made).await?;
@@ -132,7 +132,7 @@ async fn remove_one(
     }
     let is_volume = id.group_kind().is_volume();
     if stops {
-        // The marks stay here too, so that it is taken over again if the workload comes back.
+        // The marks stay here too, so that the object is adopted again if the workload comes back.
         let left = "it existed before its workload, which no longer runs here";
         return Ok(Fate::Left(left.to_owned()));
     }
@@ -147,7 +147,7 @@ async fn remove_one(
     }
     // The marks stay: if the workload comes back, it finds its data.
     if let Some(why) = retention(&object, terms.departure) {
-        // No lease will stop it any more, and its workload goes on.
+        // The end of a lease will no longer stop this object, and its workload keeps running, so the object is stopped now.
         if entry.stop.is_some()
             && terms.departure != Departure::Deleted
             && let Some(pending) = ends(objects, id, entry, &object).await?
@@ -182,7 +182,7 @@ async fn remove_one(
     Ok(Fate::Going("is being deleted".into()))
 }
 
-/// How an object is stopped; `None` if nobody can say.
+/// How an object is stopped; `None` if neither the inventory nor the object says how.
 fn stop_of(entry: &Entry, object: &DynamicObject) -> Option<Stop> {
     let said = || {
         let live = serde_json::to_value(object).ok()?;
@@ -191,8 +191,7 @@ fn stop_of(entry: &Entry, object: &DynamicObject) -> Option<Stop> {
     entry.stop.or_else(said)
 }
 
-/// Stops an object that stays although another copy of it starts. Returns why it is not stopped yet; `None` once
-/// nothing of it runs.
+/// Stops an object that stays although another copy of its workload starts. Returns why the object is not stopped yet; `None` once none of its pods runs.
 pub(crate) async fn ends(
     objects: &Objects,
     id: &ObjectId,
@@ -200,7 +199,7 @@ pub(crate) async fn ends(
     object: &DynamicObject,
 ) -> Result<Option<String>, CallError> {
     let Some(how) = stop_of(entry, object) else {
-        // Its controller may have made anything.
+        // The object's controller may have created anything, including pods.
         let why = "may run something, and may not: delete it, or annotate it with 'hanse.dev/stop'";
         return Ok(Some(why.to_owned()));
     };
@@ -220,7 +219,7 @@ pub(crate) async fn ends(
     Ok(runs.then(|| "has terminating pods".to_owned()))
 }
 
-/// The cause of the wait of an object that is being deleted.
+/// Returns why an object that is being deleted still exists.
 fn waits_for(object: &DynamicObject) -> Wait {
     let finalizers = object.metadata.finalizers.iter().flatten();
     let others: Vec<_> = finalizers

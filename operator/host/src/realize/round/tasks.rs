@@ -25,7 +25,7 @@ pub(super) fn of(verified: &Verified<'_>) -> Vec<(ObjectId, Digest)> {
         .collect()
 }
 
-/// The commands for the `tasks` that have completed or failed for good, as far as the ledger does not know that yet.
+/// Returns the commands that report the `tasks` which have completed or failed for good, and whose end the ledger does not know yet.
 pub(super) fn newly_ended(
     live: &Live,
     key: &WorkloadKey,

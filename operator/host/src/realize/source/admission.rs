@@ -1,4 +1,4 @@
-//! The decisions of the admission webhook. It reads only the API server, so a standby operator decides alike.
+//! The decisions of the admission webhook. The webhook reads only the API server, so a standby operator makes the same decisions.
 
 use hanse_core::{
     data::admitted_database_within,

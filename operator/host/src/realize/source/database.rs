@@ -33,7 +33,7 @@ impl Sources<'_> {
         Ok(found.map(|cluster| json!(cluster)))
     }
 
-    /// Has the webhook renew the additions. The first additions restart the instances, so they wait until the source `has_fences`.
+    /// Makes the webhook renew the additions. The first additions restart the instances, so they wait until the source `has_fences`.
     pub(super) async fn set_up_database(
         &self,
         key: &WorkloadKey,
@@ -57,7 +57,7 @@ impl Sources<'_> {
         self.stores.objects.merge(id, "v1", &request).await
     }
 
-    /// Takes a former source's `Cluster` from the webhook, which would renew the role that it had last.
+    /// Releases a former source's `Cluster` from the webhook, which would otherwise renew the last role of that `Cluster`.
     pub(super) async fn release_database(&self, observed: &Observed) -> Result<(), CallError> {
         let Some((id, _)) = &observed.database else {
             return Ok(());
@@ -72,7 +72,7 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// The wait for an instance of the database that has no fence yet, in words.
+    /// Returns a message about an instance of the database that has no fence yet.
     pub(super) async fn unfenced_instance(
         &self,
         observed: &Observed,
@@ -93,7 +93,7 @@ impl Sources<'_> {
         }))
     }
 
-    /// Takes the additions out of a primary's `Cluster`. The database of a follower would take writes without them.
+    /// Removes Hanse's additions from a primary's `Cluster`. The database of a follower would take writes without them.
     pub(super) async fn make_database_plain(&self, observed: &Observed) -> Result<(), CallError> {
         let Some((id, setup)) = observed.database.as_ref().filter(|_| observed.runs) else {
             return Ok(());

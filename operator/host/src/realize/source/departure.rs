@@ -60,7 +60,7 @@ impl Sources<'_> {
         Ok(None)
     }
 
-    /// Takes the webhook's label off a namespace without a hold.
+    /// Removes the webhook's label from a namespace without a hold.
     pub(super) async fn unlabel_namespace(&self, namespace: &str) -> Result<(), CallError> {
         let objects = self.stores.objects;
         let maps = GroupKind {
@@ -88,7 +88,7 @@ impl Sources<'_> {
             .await
     }
 
-    /// Lets the other members delete their copies, if this source has the proof that the original is whole.
+    /// Lets the other members delete their copies, if this source has the proof that the original is intact.
     async fn release_copies(
         &self,
         key: &WorkloadKey,

@@ -28,7 +28,7 @@ pub(super) struct Deployed {
     pub(super) id: ObjectId,
     pub(super) version: String,
     pub(super) object: Value,
-    /// Whether the application only names it.
+    /// Whether the application only refers to the object, and does not deploy it.
     pub(super) is_shared: bool,
     /// For a Secret that a controller makes: the object that owns it, with that object's `apiVersion`.
     maker: Option<(ObjectId, String)>,
@@ -104,7 +104,7 @@ impl Sources<'_> {
         Some(objects)
     }
 
-    /// Applies an object under the name of the source's tool.
+    /// Applies an object with the source's tool as the field manager.
     pub(super) async fn deploy(
         &self,
         source: &Source,
@@ -142,7 +142,7 @@ impl Sources<'_> {
         }
     }
 
-    /// The age of the deployed objects, by which the next capture or restore knows an object that has replaced them.
+    /// The age of the deployed objects, by which the next capture or restore recognizes an object that has replaced them.
     pub(super) async fn watermark_of(
         &self,
         source: &Source,

@@ -1,4 +1,4 @@
-//! The objects that this process applied for a placement, so that an unchanged object needs no call.
+//! The objects that this process applied for a placement, so that an unchanged object needs no API call.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,11 +26,11 @@ pub(crate) struct Record {
     pub(crate) objects: BTreeMap<ObjectId, Digest>,
     /// The jobs that Kueue starts and stops.
     pub(crate) under_kueue: BTreeSet<ObjectId>,
-    /// Whether the namespace and the inventory are as this decision needs them.
+    /// Whether the namespace and the inventory are already prepared for this decision.
     pub(crate) prepared: bool,
     /// Objects that are no longer part of the workload and stay, each with the reason.
     pub(crate) left: Vec<String>,
-    /// The start of its wait for a companion.
+    /// When the workload began to wait for a companion.
     pub(crate) awaits_since: Option<Instant>,
 }
 
@@ -56,8 +56,7 @@ impl Record {
         }
     }
 
-    /// Whether `placement` follows a time without one, as far as a host can tell that missed the removal or did not finish it. `applied`
-    /// is the epoch in the inventory, and `last` the record of this process, which a removal, a vanished row and a restart erase.
+    /// Whether the workload returns to this host after a time without a placement, as judged by a host that missed the removal or did not finish it. `applied` is the epoch in the inventory. `last` is the record of this process, which is erased by a removal, by a restart, and when the placement vanishes from the slice.
     pub(crate) fn is_return(
         last: Option<&Self>,
         applied: Epoch,
@@ -70,7 +69,7 @@ impl Record {
             })
     }
 
-    /// This record if it is of the same decision; otherwise `wanted`, which is empty.
+    /// Returns this record if it belongs to the same decision as `wanted`; otherwise `wanted`, which has no objects yet.
     pub(crate) fn or(self, wanted: Self) -> Self {
         let decision = |record: &Self| (record.epoch, record.generation, record.role);
         if decision(&self) == decision(&wanted)

@@ -16,12 +16,12 @@ pub(crate) struct Revision {
     pub(crate) applied: u32,
     /// Whether the last report had ready objects.
     pub(crate) is_ready: bool,
-    /// Whether traffic stays away, from a failed gate until another revision is ready or the owner overrules the gate.
+    /// Whether traffic is kept away from this host. That lasts from a failed gate until another revision is ready or the owner overrules the gate.
     pub(crate) is_withdrawn: bool,
     pub(crate) test: Option<UnderTest>,
 }
 
-/// The test of one attempt.
+/// The state of one attempt to test a revision.
 pub(crate) struct UnderTest {
     pub(crate) order: Test,
     pub(crate) revision: u32,
@@ -30,7 +30,7 @@ pub(crate) struct UnderTest {
     pub(crate) is_verified: bool,
     /// Whether the workload is suspended or has no replicas.
     pub(crate) is_idle: bool,
-    /// `None` until the pods have been listed.
+    /// The pods from before the test; `None` until the pods have been listed.
     pub(crate) old_pods: Option<OldPods>,
     /// The tasks that the stable revision lacks.
     pub(crate) tasks: Vec<ObjectId>,
@@ -48,7 +48,7 @@ impl Revision {
         self.test.as_ref()?.soak.failure()
     }
 
-    /// Notes the readiness of the applied revision. Returns the report about that revision.
+    /// Records the readiness of the applied revision. Returns the report about that revision.
     pub(crate) fn note_readiness(&mut self, is_ready: bool) -> RevisionReport {
         self.is_ready = is_ready;
         let test = self.test.as_ref();

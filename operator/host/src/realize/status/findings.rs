@@ -16,7 +16,7 @@ use crate::realize::objects::{
     waits::{self, Watch},
 };
 
-/// How soon a round that waits for objects checks them without an event of their watch.
+/// How soon a round that waits for objects checks them again if their watch sends no event.
 pub(crate) const WATCH_FAILED: Duration = Duration::from_secs(5);
 
 /// How long objects may be unready before their pods are read, and how often the pods are read then.
@@ -25,7 +25,7 @@ pub(super) const ASK_AFTER: Duration = Duration::from_secs(5);
 /// How soon a placement that the API server refused is applied again, if nothing that is watched changed.
 const APPLY_AGAIN: Duration = Duration::from_mins(5);
 
-/// How soon a placement that RBAC refused is applied again. The operator may not watch roles.
+/// How soon a placement that RBAC refused is applied again. The operator has no permission to watch roles.
 const RIGHTS_AGAIN: Duration = Duration::from_secs(10);
 
 /// The problems of one round.
@@ -39,11 +39,11 @@ pub(crate) struct Findings {
     pub(crate) transient: bool,
     /// Whether the API server is the cause, and neither the workload nor a webhook.
     pub(crate) is_outage: bool,
-    /// Objects that left the list and are still there, or that differ from the reference that they serve, in words. They do not keep the placement from being ready.
+    /// Messages about objects that were removed from the manifests and still exist, or that differ from the referenced original that they stand in for. These objects do not keep the placement from being ready.
     pub(crate) lingering: Vec<String>,
     /// The message about each object that another controller changes repeatedly, and the wait until it is reverted.
     pub(crate) contested: Vec<(String, Duration)>,
-    /// The cause of the next step's wait.
+    /// The reason why the next step has to wait.
     pub(crate) waiting: Option<Wait>,
     /// Why a failover from or to this member would not work as specified. It does not keep the placement from being ready.
     pub(crate) unprepared: Option<String>,
@@ -114,7 +114,7 @@ impl Findings {
         }
     }
 
-    /// When the next round is due, if nothing that is watched changes before; `asks_again` is whether pods are asked once more.
+    /// When the next round is due, if nothing that is watched changes before; `asks_again` is whether the pods must be checked again.
     pub(crate) fn next(&self, asks_again: bool) -> Next {
         let set_back = self.contested.iter().map(|(_, wait)| *wait).min();
         if self.transient {
@@ -136,7 +136,7 @@ impl Findings {
         !self.refused.is_empty() || !self.forbidden.is_empty()
     }
 
-    /// Whether everything is done.
+    /// Whether the round found no refusal and no reason to wait.
     pub(crate) fn is_empty(&self) -> bool {
         !self.has_refusals() && self.waiting.is_none()
     }

@@ -1,4 +1,4 @@
-//! Judges the health of a placement's objects, as the watches have them.
+//! Judges the health of a placement's objects, from the watch cache.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ impl Reporter<'_> {
         self.assess_with(key, placement, &BTreeSet::new())
     }
 
-    /// The same, where the progress deadlines of the `slow` Deployments do not count.
+    /// Like [`Self::assess`], but ignores the progress deadlines of the `slow` Deployments.
     pub(super) fn assess_with(
         &self,
         key: &WorkloadKey,
@@ -77,7 +77,7 @@ impl Reporter<'_> {
         {
             report.message = bounded(&left.join("; "));
         }
-        // After the end of a hold, a Deployment shows the last denial until its next attempt.
+        // After a hold has opened, a Deployment shows the last denial until its next attempt.
         if report.phase == PlacementPhase::Refused && self.has_hold(key) {
             report.phase = PlacementPhase::Applied;
         }

@@ -1,4 +1,4 @@
-//! Why the pods of a workload do not start. A controller only says how many are ready.
+//! Finds out why the pods of a workload do not start. A controller's status only says how many pods are ready.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,10 +13,10 @@ use tokio::time::Instant;
 use super::{Reporter, findings::ASK_AFTER};
 use crate::realize::{objects::id::ObjectId, state::copy::start::Pods};
 
-/// The most objects of a workload whose pods are asked in one round.
+/// The most objects of a workload whose pods are checked in one round.
 const OBJECTS: usize = 3;
 
-/// The result of a look at the pods of a workload.
+/// The result of checking the pods of a workload.
 #[derive(Default)]
 pub(super) struct PodCheck {
     /// Why a pod does not start.

@@ -36,7 +36,7 @@ pub(super) enum Outcome<'a> {
     Removing(Wait),
 }
 
-/// The facts beside the objects that decide whether the application can work.
+/// The facts, other than the objects' health, that decide whether the application can work.
 #[derive(Default)]
 pub(super) struct Surroundings {
     /// Why the gateway does not reach the workload's Services.
@@ -48,7 +48,7 @@ pub(super) struct Surroundings {
     pub(super) rollout: Option<Box<RevisionReport>>,
     /// Whether the pods here failed a gate, so that name servers should prefer other hosts.
     pub(super) is_withdrawn: bool,
-    /// Whether the workload has another namespace here, and the name reaches its pods.
+    /// Whether the workload has another namespace here, and its pods depend on the original name.
     pub(super) is_renamed: bool,
 }
 
@@ -96,7 +96,7 @@ pub(super) fn build(
         add_endpoints(&mut report, key, host_names);
     }
     if report.phase != PlacementPhase::Ready && report.causes.is_empty() {
-        // The leader would search the message of a report without causes.
+        // For a report without causes, the leader would search the message for a cause.
         report.causes.insert(Cause::Other);
     }
     if surroundings.is_renamed && report.phase != PlacementPhase::Removing {
@@ -169,7 +169,7 @@ fn add_outcome(report: &mut PlacementReport, outcome: Outcome<'_>) {
     }
 }
 
-/// Adds the signed addresses. A host without them is not ready, so that a drain waits for its load balancer.
+/// Adds the signed addresses. A host without addresses is not ready, so that a drain waits for its load balancer.
 fn add_endpoints(report: &mut PlacementReport, key: &WorkloadKey, host_names: HostNames) {
     let HostNames {
         targets,
