@@ -1,4 +1,4 @@
-//! Takes the DNS-01 challenges of ACME clients in this cluster, by the HTTP API of acme-dns, which cert-manager and lego speak.
+//! Accepts the DNS-01 challenges of ACME clients in this cluster, through the HTTP API of acme-dns, which cert-manager and lego speak.
 //!
 //! Each operator of the member answers, and stores the challenge in an annotation of the route's target. So a challenge outlives a restart,
 //! and the active operator's next round signs it into the workload's report.
@@ -154,7 +154,7 @@ impl Solver {
     }
 }
 
-/// Compares hashes, so that the time of the comparison tells nothing about the password.
+/// Whether `password` is the password of the account `name`. Compares hashes, so that the time of the comparison tells nothing about the password.
 fn has_password(secret: &Secret, name: &str, password: &str) -> bool {
     let file = secret.data.as_ref().and_then(|data| data.get(ACCOUNTS));
     let accounts: Option<BTreeMap<String, Account>> =

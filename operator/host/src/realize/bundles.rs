@@ -1,5 +1,4 @@
-//! Orders the workloads of one chart in a host as if they were one: the main workload waits for its companions, no object is pruned
-//! that another workload of the chart is about to take over, and removal follows the waves.
+//! Orders the workloads of one chart in a host as if they were one workload: the main workload waits for its companions, no object is pruned that another workload of the chart is about to take over, and removal follows the waves.
 
 use hanse_core::{id::WorkloadKey, slice::PlacementPhase};
 
@@ -11,7 +10,7 @@ pub(super) struct Bundles<'a> {
 }
 
 impl Bundles<'_> {
-    /// Marks the main workload of a companion, which may wait for it.
+    /// Queues a round for the main workload of the companion `key`, because it may be waiting for that companion.
     pub(super) fn wake_main(&self, key: &WorkloadKey) {
         let inventories = self.stores.inventories.lock();
         let main_of = |key: &WorkloadKey| {
@@ -25,7 +24,7 @@ impl Bundles<'_> {
                     .key(key),
             )
         };
-        // Two workloads that name each other would mark each other for ever.
+        // Two workloads that name each other would queue each other for ever.
         if let Some(main) = main_of(key).filter(|main| main_of(main).is_none()) {
             self.stores.agenda.mark(main);
         }
@@ -81,7 +80,7 @@ impl Bundles<'_> {
         let main = inventory.bundle.as_ref()?.main.as_ref()?.key(key);
         let slice = self.stores.ledger.slice()?;
         if slice.placements.contains_key(&main) {
-            // An upgrade has dropped it, and the old pods may still need its objects.
+            // If an upgrade has dropped the companion, the old pods may still need its objects.
             let is_listed = self.listed_companions(&main).contains(key);
             return match self.reporter.current_phase(&main) {
                 Some(_) if is_listed => None,

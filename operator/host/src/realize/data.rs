@@ -1,9 +1,6 @@
-//! The work of a host for `spec.data`, beside applying the objects of the driver.
+//! The work of a host for `spec.data`, other than applying the objects of the driver.
 //!
-//! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary takes no more writes. [`mover`] keeps
-//! each mover beside its application's pod. [`chores`] runs the jobs that create objects of their own: the image pulls of a follower,
-//! [`snapshots`] for a mover, and [`saves`] for a database that rejoins. [`barrier`] keeps clients from a read-only database, and [`clones`]
-//! has a database cloned anew.
+//! [`polls`] reads the state of each copy from its pod. [`demotion`] confirms that a former primary takes no more writes. [`mover`] keeps each mover on the node of its application's pod. [`chores`] runs the jobs that create objects of their own: the image pulls of a follower, [`snapshots`] for a mover, and [`saves`] for a database that rejoins. [`barrier`] keeps clients away from a read-only database, and [`clones`] triggers a new clone of a database.
 
 mod barrier;
 mod chores;
@@ -38,7 +35,7 @@ pub(super) struct Copies<'a> {
 }
 
 impl Copies<'_> {
-    /// Notes the parts of the copy to poll, and starts a new chore.
+    /// Records the parts of the copy to poll, and starts a new chore.
     pub(super) fn learn(&self, key: &WorkloadKey, copy: Vec<Target>, chore: Option<Chore>) {
         self.stores.workloads.learn_copy(key, copy);
         if self.stores.workloads.learn_chore(key, chore) {

@@ -14,7 +14,7 @@ fn service_of<'a>(address: &'a str, namespace: &str) -> Option<(&'a str, u16)> {
     Some((name, port.parse().ok()?))
 }
 
-/// `cluster` with the cluster IP of each Service that its fences ask. The names stay, because a Service may be made anew.
+/// Returns `cluster` with the cluster IP of each Service that its fences call. The DNS names stay, because a Service may be recreated with another IP.
 pub(super) async fn with_cluster_ips(cluster: &Cluster) -> Cluster {
     let mut cluster = cluster.clone();
     let services = Api::<Service>::namespaced(cluster.client.clone(), &cluster.namespace);

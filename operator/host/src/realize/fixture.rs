@@ -27,7 +27,7 @@ pub(super) struct Case {
     pub(super) attributes: Attributes,
 }
 
-/// Signs as the author of every case does: member `acme-1` of owner `acme`.
+/// Signs a command as the author of every test case: member `acme-1` of owner `acme`.
 pub(super) fn sign(federation: &FederationId, command: &Command) -> Arc<SignedCommand> {
     let key = PrivateKey::from_seed(&[1; 32]);
     Arc::new(SignedCommand::sign(federation, &key, 1, command))
@@ -114,7 +114,7 @@ pub(super) fn put(key: &WorkloadKey, spec: &WorkloadSpec) -> Command {
     }
 }
 
-/// A kind without a group.
+/// A kind of the core API group.
 pub(super) fn core_kind(kind: &str) -> GroupKind {
     GroupKind {
         group: String::new(),

@@ -1,4 +1,4 @@
-//! Marks workloads for a round when the slice, this cluster's terms or its lease change.
+//! Queues workloads for a round when the slice, this cluster's terms or its lease change.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -15,7 +15,7 @@ use tokio::{
 
 use super::{status::Reporter, stores::Stores};
 
-/// The sources of the events, and the state that an event outdates.
+/// The sources of the events, and the state that an event invalidates.
 pub(super) struct Triggers<'a> {
     pub(super) stores: &'a Stores<'a>,
     pub(super) reporter: &'a Reporter<'a>,
@@ -35,7 +35,7 @@ impl Triggers<'_> {
         let _ = attributes.wait_for(Option::is_some).await;
     }
 
-    /// Marks all guests at the start, when a policy changes, and when this member is revoked or attached again.
+    /// Queues all guests at the start, when a policy changes, and when this member is revoked or attached again.
     pub(super) async fn follow_guests(&self, agenda: &Agenda<WorkloadKey>) {
         let cluster = self.stores.cluster;
         let (terms, ledger) = (self.stores.terms, self.stores.ledger);
@@ -57,7 +57,7 @@ impl Triggers<'_> {
         }
     }
 
-    /// Marks the workloads whose placement or removal is new in the slice.
+    /// Queues the workloads whose placement or removal is new in the slice.
     pub(super) async fn follow_slice(&self, agenda: &Agenda<WorkloadKey>) {
         let mut slices = self.stores.uplink.slice();
         slices.mark_changed();
@@ -71,7 +71,7 @@ impl Triggers<'_> {
             if slice.members.len() > before {
                 self.stores.authors.meet(&slice);
             }
-            // Workloads whose row is gone are marked too: their round drops their report and deletes nothing.
+            // Workloads that have vanished from the slice are queued too: their round drops their report and deletes nothing.
             if let Some(last) = &last {
                 agenda.mark_all(slice.changed_here(last).cloned());
                 let changed = slice.changed_here(last);
@@ -86,7 +86,7 @@ impl Triggers<'_> {
         }
     }
 
-    /// Marks all placements when the terms of this cluster change.
+    /// Queues all placements when the terms of this cluster change.
     pub(super) async fn follow_terms(&self, agenda: &Agenda<WorkloadKey>) {
         let (terms, workloads) = (self.stores.terms, self.stores.workloads);
         let (mut grants, mut attributes) = (terms.grants.clone(), terms.attributes.clone());
@@ -103,7 +103,7 @@ impl Triggers<'_> {
         }
     }
 
-    /// Marks the workloads whose Services the gateway stops reaching or reaches again, and the sources whose capture has a new result.
+    /// Queues the workloads whose Services the gateway stops reaching or reaches again, and the sources whose capture has a new result.
     pub(super) async fn follow_surroundings(&self, agenda: &Agenda<WorkloadKey>) {
         tokio::join!(
             follow_keys(self.stores.cluster.unreachable.subscribe(), agenda),
@@ -148,8 +148,7 @@ fn is_awaited(last: &Slice, slice: &Slice, key: &WorkloadKey) -> bool {
         || slice.removals.get(key).is_some_and(|removal| removal.stops)
 }
 
-/// When a silent member is lost, its surged replicas only get a new epoch. They must not overtake the replicas that are still missing.
-/// Data never surges, and the next primary may wait for any round of a copy.
+/// Whether a placement has changed in more than its epoch, or has a role for data. When a silent member is lost, its surged replicas only get a new epoch, and their rounds must not overtake those of replicas that are still missing. Data never surges, and the next primary may wait for any round of a copy.
 fn is_new_work(before: Option<&AssignedPlacement>, placement: &AssignedPlacement) -> bool {
     let renewed = before.map(|before| AssignedPlacement {
         epoch: placement.epoch,
@@ -158,7 +157,7 @@ fn is_new_work(before: Option<&AssignedPlacement>, placement: &AssignedPlacement
     placement.role.is_some() || renewed.as_ref() != Some(placement)
 }
 
-/// Marks each workload whose entry in `notes` comes, changes or goes.
+/// Queues each workload whose entry in `notes` is added, changed or removed.
 async fn follow_keys<T: Clone + PartialEq>(
     mut notes: watch::Receiver<BTreeMap<WorkloadKey, T>>,
     agenda: &Agenda<WorkloadKey>,

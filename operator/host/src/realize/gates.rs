@@ -22,7 +22,7 @@ use tracing::warn;
 
 use super::{status::Reporter, stores::Stores};
 
-/// The workloads whose gates are checked at once.
+/// The number of workloads whose gates are checked concurrently.
 const CHECKS: usize = 16;
 
 pub(super) struct Gates<'a> {
@@ -34,7 +34,7 @@ pub(super) struct Gates<'a> {
 }
 
 impl Gates<'_> {
-    /// Checks until `stop`.
+    /// Checks the gates of the workloads under test, until `stop` is cancelled.
     pub(super) async fn check_gates(&self, stop: &CancellationToken) {
         let check = |key: WorkloadKey| async move { Box::pin(self.check(&key)).await };
         self.checks.work(CHECKS, stop, check).await;
@@ -64,7 +64,7 @@ impl Gates<'_> {
         let needs_round = self.stores.workloads.with(key, |state| {
             let revision = state.revision.as_mut()?;
             let test = revision.test.as_mut().filter(|test| test.order == order)?;
-            // A stalled process has seen nothing of the time in between.
+            // A stalled process has observed nothing during its stall, so that time is capped.
             let elapsed = test.checked_at.elapsed().min(3 * CHECK_EVERY);
             test.checked_at = Instant::now();
             let (soak, deadline) = (test.rules.soak(order.stage), test.rules.deadline());

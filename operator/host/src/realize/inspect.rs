@@ -1,5 +1,4 @@
-//! Answers another member's request for the pods, Events or logs of a workload here, or for a session with a pod. The host itself checks
-//! the asker and the grant.
+//! Answers another member's request for the pods, Events or logs of a workload here, or for a session with a pod. The host itself checks the requesting member and the grant.
 
 mod logs;
 mod session;
@@ -32,10 +31,10 @@ use super::{
     stores::Stores,
 };
 
-/// The time for all calls of one request.
+/// The timeout for all calls of one request.
 const WITHIN: Duration = Duration::from_secs(10);
 
-/// The requests of one owner that are handled at once, so that no owner takes all [`INSPECTIONS_AT_ONCE`].
+/// The number of requests of one owner that are handled concurrently, so that no owner takes all [`INSPECTIONS_AT_ONCE`].
 const OF_ONE_OWNER: usize = 4;
 
 /// A request keeps its slot for this long at least, and for the time that its response takes at [`BYTES_PER_SECOND`]. So an owner can
@@ -43,14 +42,14 @@ const OF_ONE_OWNER: usize = 4;
 const LEAST_TURN: Duration = Duration::from_millis(200);
 const BYTES_PER_SECOND: u32 = 256 * 1024;
 
-/// The shells and tunnels of one owner, and of all guests.
+/// The most shells and tunnels of one owner, and of all guests.
 const SESSIONS_OF_ONE_OWNER: usize = 16;
 const SESSIONS_OF_GUESTS: usize = 64;
 
 /// One namespace leaves half of its owner's sessions to the other tenants.
 const SESSIONS_OF_ONE_NAMESPACE: usize = SESSIONS_OF_ONE_OWNER / 2;
 
-/// A session ends this soon after its grant or its asker's membership.
+/// A session ends this soon after its grant or the requester's membership has ended.
 const CHECK_SESSION_EVERY: Duration = Duration::from_secs(1);
 
 /// A session with the request and the key that have opened it.
@@ -60,11 +59,11 @@ pub(super) struct Inspector<'a> {
     stores: &'a Stores<'a>,
     rehearsals: &'a Rehearsals<'a>,
     opened: mpsc::UnboundedSender<Opened>,
-    /// The workload of each open session. They bound `opened`.
+    /// The workload of each open session. The limits on sessions also bound the channel `opened`.
     sessions: Mutex<Vec<WorkloadKey>>,
 }
 
-/// Answers until it is dropped.
+/// Answers requests and serves sessions. Runs until the future is dropped.
 pub(super) async fn answer_inspections<'a>(stores: &'a Stores<'a>, rehearsals: &'a Rehearsals<'a>) {
     let (opened, sessions) = mpsc::unbounded();
     let inspector = Inspector {
@@ -130,7 +129,7 @@ impl Inspector<'_> {
         let slice = self.stores.ledger.slice().ok_or_else(starting)?;
         let request = signed.verify(&slice.federation.id)?;
         self.asker(&request, signed.key)?;
-        // The list of members is the leader's word.
+        // The list of members comes from the leader alone, so the voters have to certify the key.
         if self
             .stores
             .authors
@@ -253,7 +252,7 @@ impl Inspector<'_> {
         }
     }
 
-    /// The pod of the workload that `asked` stands for, with the ports of a Service of that name.
+    /// The pod of the workload that the name `asked` refers to, with the ports of a Service of that name.
     async fn find_target(&self, scope: &Scope, asked: &str) -> Result<(Value, Vec<Value>), Denial> {
         let missing = || {
             Denial::Refused("the workload has no such pod there: name a pod of `kubectl hanse pods`, deploy/NAME, sts/NAME or svc/NAME".into())

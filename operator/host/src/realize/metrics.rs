@@ -1,9 +1,9 @@
-//! The metrics of realizing.
+//! The metrics of rounds, in which a host realizes (reconciles) a placement.
 
 use prometheus::{HistogramOpts, HistogramVec, Registry};
 use tokio::time::Instant;
 
-/// Realizing takes a few requests to the local API server, 5 ms each when it is idle. Each times out after 10 s.
+/// Realizing takes a few requests to the local API server, 5 ms each when it is idle. Each request times out after 10 s.
 const REALIZE_BUCKETS_SECONDS: &[f64] = &[
     0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0,
 ];
@@ -11,7 +11,7 @@ const REALIZE_BUCKETS_SECONDS: &[f64] = &[
 /// The result of realizing a placement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RealizeOutcome {
-    /// Its objects are applied as decided.
+    /// The placement's objects are applied as decided.
     Applied,
     /// An object was refused or could not be written, or the round was cancelled.
     Failed,
@@ -35,7 +35,7 @@ pub struct RealizeMetrics {
 }
 
 impl RealizeMetrics {
-    /// Declares the families of this module on `registry`, each series at zero.
+    /// Registers the metric families of this module on `registry`, each series at zero.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let realize = HistogramVec::new(
             HistogramOpts::new(
@@ -52,7 +52,7 @@ impl RealizeMetrics {
         Ok(Self { realize })
     }
 
-    /// Starts to measure one placement. Dropped without [`RealizeTimer::applied`] it counts as failed.
+    /// Starts to measure one placement. A timer that is dropped without [`RealizeTimer::applied`] counts as failed.
     pub fn time(&self) -> RealizeTimer {
         RealizeTimer {
             realize: self.realize.clone(),

@@ -25,25 +25,25 @@ use super::{
     stores::Stores,
 };
 
-/// No watch shows these cluster-scoped objects.
+/// How often the prerequisites are checked. No watch shows these cluster-scoped objects.
 const SEARCH_EVERY: Duration = Duration::from_secs(30);
 
-/// The same while a user waits for the effect of a remedy.
+/// How often the prerequisites are checked while one is missing, because a user then waits for the effect of a remedy.
 const SEARCH_AGAIN: Duration = Duration::from_secs(5);
 
-/// A cluster seldom gets nodes with another operating system, or with GPUs in another zone.
+/// How often the nodes are listed. A cluster seldom gets nodes with another operating system, or with GPUs in another zone.
 const SAMPLE_NODES_EVERY: Duration = Duration::from_mins(10);
 const SAMPLED_NODES: u32 = 250;
 
 pub(super) struct Prerequisites<'a> {
     pub(super) stores: &'a Stores<'a>,
-    /// The classes, and when they were listed. `None` inside if the operator may not list them.
+    /// The `StorageClass`es and `IngressClass`es, and when they were listed. `None` inside if the operator may not list them.
     pub(super) classes: Mutex<Option<(Instant, Option<Arc<Classes>>)>>,
     /// The facts about the nodes, and when the nodes were listed.
     pub(super) nodes: Mutex<Option<(Instant, Arc<Nodes>)>>,
 }
 
-/// The facts about all nodes that this process has seen. None is forgotten, because each change restarts pods.
+/// The facts about all nodes that this process has seen. No fact is forgotten, because each change restarts pods.
 #[derive(Clone, Default)]
 pub(super) struct Nodes {
     /// Whether a node separates pods by `SELinux` categories.
@@ -56,7 +56,7 @@ pub(super) struct Nodes {
 pub(super) struct Checked {
     /// The missing objects with their remedies.
     pub(super) missing: Option<String>,
-    /// Whether the round must create no object: the class of a claim cannot be changed later.
+    /// Whether the round must create no object: the class of a PVC cannot be changed later.
     pub(super) must_wait: bool,
     /// Whether the round depends on an object that no watch shows.
     is_polled: bool,
@@ -72,7 +72,7 @@ impl Checked {
     }
 }
 
-/// Whether a binding has an account of `namespace`. The host may have a binding of that name for its own release.
+/// Whether a binding has a `ServiceAccount` of `namespace` as a subject. The host may have a binding of that name for its own release.
 fn binds_in(binding: &Value, namespace: &str) -> bool {
     let mut subjects = binding["subjects"].as_array().into_iter().flatten();
     subjects.any(|subject| {
@@ -148,7 +148,7 @@ impl Prerequisites<'_> {
             None => self.search(built, &needed, classes.as_deref()).await,
         };
         workloads.update(key, |state| {
-            // A class may have got its alias.
+            // A class may have got its alias since the last search, so all objects are applied again.
             if let Some(record) = state
                 .record
                 .as_mut()
@@ -229,7 +229,7 @@ impl Prerequisites<'_> {
             stores
                 .add_pull_secret(key, &wanted.id.namespace, &accounts, &mut wanted.object)
                 .await?;
-            // A new login and a change of an account come without a new generation of the workload.
+            // A new registry login and a change of a ServiceAccount come without a new generation of the workload.
             let is_secret = wanted.id.is("", "Secret") && wanted.id.name == secret.name;
             let is_outdated = stores.live.get(&wanted.id).is_some_and(|live| {
                 if is_secret {

@@ -33,16 +33,16 @@ use tracing::warn;
 use self::{cast::Cast, steps::Run};
 use super::{inputs::Inputs, stores::Stores};
 
-/// The rehearsals at once, each with a second copy of an application.
+/// The most concurrent rehearsals. Each runs a second copy of an application.
 const AT_ONCE: usize = 4;
 
-/// A rehearsal ends this long after the last question about it. That outlasts an election.
+/// A rehearsal ends this long after the plugin last asked about it. This time outlasts an election.
 const ABANDONED_AFTER: Duration = Duration::from_secs(45);
 
-/// The wait for the deletion of a namespace.
+/// The timeout for the deletion of a namespace.
 const REMOVED_WITHIN: Duration = Duration::from_mins(3);
 
-/// A leftover has production's data and Secrets, so a failed removal is repeated well within [`REMOVED_WITHIN`].
+/// How often leftover namespaces are deleted. A leftover has production's data and Secrets, so a failed removal is repeated well within [`REMOVED_WITHIN`].
 const SWEEP_EVERY: Duration = Duration::from_secs(30);
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -77,7 +77,7 @@ impl<'a> Rehearsals<'a> {
 }
 
 impl Rehearsals<'_> {
-    /// The state of the rehearsal `id`, which `plan` begins.
+    /// Returns the progress of the rehearsal `id`. Starts that rehearsal if it is new and `plan` is given.
     pub(super) fn ask(
         &self,
         key: &WorkloadKey,
@@ -93,7 +93,7 @@ impl Rehearsals<'_> {
             .filter(|(_, entry)| entry.progress.verdict.is_none())
             .map(|(key, _)| key.owner.clone())
             .collect();
-        // Each rehearsal of a guest has the quota of the guest's namespace once more.
+        // A guest gets one rehearsal at a time, because each rehearsal gets the quota of the guest's namespace once more.
         let has_turn = key.owner == self.stores.cluster.owner || !running.contains(&key.owner);
         match (entries.get_mut(key), plan) {
             (Some(entry), _) if entry.id == id => {
@@ -161,7 +161,7 @@ impl Rehearsals<'_> {
             {
                 continue;
             }
-            // The UID spares the namespace of a rehearsal that begins meanwhile.
+            // The UID precondition protects the namespace of a rehearsal that begins meanwhile.
             let listed = Preconditions {
                 uid: namespace.uid(),
                 resource_version: None,
@@ -227,7 +227,7 @@ impl Rehearsals<'_> {
         verdict
     }
 
-    /// A real failover needs the room, and the movers.
+    /// Waits until the rehearsal has to end early, and returns the reason. A real failover needs the capacity and the movers.
     async fn interruption(&self, key: &WorkloadKey) -> &'static str {
         let role = || {
             self.stores

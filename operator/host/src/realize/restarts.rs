@@ -1,4 +1,4 @@
-//! Deletes single pods, so that their controllers make them again: a pod for which its controller waits forever, and a pod that the owner names.
+//! Deletes single pods, so that their controllers recreate them: a pod for which its controller waits forever, and a pod that the owner names.
 
 use hanse_core::{
     health::{
@@ -36,7 +36,7 @@ pub(super) fn ordered_objects(verified: &Verified<'_>) -> Vec<ObjectId> {
 }
 
 impl Restarts<'_> {
-    /// Deletes one stuck pod of each of the [`ordered_objects`]. It is due again while a pod may get stuck.
+    /// Deletes one stuck pod of each of the [`ordered_objects`]. Asks for another round while a pod may get stuck.
     pub(super) async fn replace_stuck(&self, key: &WorkloadKey, ordered: &[ObjectId]) -> Next {
         let mut due = Next::Done;
         for id in ordered.iter().filter(|id| self.stores.live.is_of(id, key)) {

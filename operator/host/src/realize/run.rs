@@ -46,11 +46,10 @@ use super::{
     trial::Trials,
 };
 
-/// The workloads that get a round at once: enough to hide the latency of an API server, and few enough to leave it capacity for its other
-/// clients.
+/// The number of concurrent rounds: enough to hide the latency of an API server, and few enough to leave it capacity for its other clients.
 const ROUNDS: usize = 16;
 
-/// Realizes until `stop`.
+/// Realizes this member's placements until `stop` is cancelled.
 #[must_use]
 pub fn run<'a>(
     cluster: &'a Cluster,
@@ -150,7 +149,7 @@ async fn run_jobs(stores: &Stores<'_>, metrics: RealizeMetrics, stop: &Cancellat
     );
 }
 
-/// Waits for the first inputs, then runs the rounds and the loops that mark workloads for them.
+/// Waits for the first inputs, then runs the rounds and the loops that queue workloads for them.
 async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
     let (stores, reporter, guests) = (rounds.stores, rounds.reporter, rounds.guests);
     let (cluster, agenda, live) = (stores.cluster, stores.agenda, stores.live);
@@ -196,7 +195,7 @@ async fn run_rounds(rounds: &Rounds<'_>, stop: &CancellationToken) {
     );
 }
 
-/// Ends guests in a process that has no slice, because its member is cut off or revoked.
+/// Evicts guests whose notice period has expired, in a process that has no slice, because its member is cut off or revoked.
 async fn serve_notices(guests: &Guests<'_>, triggers: &Triggers<'_>, stop: &CancellationToken) {
     let agenda = Agenda::new();
     let round = |key| async move { guests.with_notice(&key, async { Next::Done }).await };

@@ -1,4 +1,4 @@
-//! The host's side of a tenure (docs/adr/0059): it waits for its promises, stores its terms, and confirms them.
+//! The host's side of a tenure, the terms on which a `Single` outlasts its host's lease (docs/adr/0059). The host waits until its promises to former hosts have expired, stores its terms, and confirms them.
 
 use std::time::Duration;
 
@@ -26,15 +26,15 @@ pub(super) struct Tenures<'a> {
     pub(super) stores: &'a Stores<'a>,
 }
 
-/// The running fences of a workload.
+/// The result of a roll call among the running fences of a workload.
 #[derive(Default)]
 pub(super) struct Roll {
-    /// The time since the first call for this epoch.
+    /// The time since the first roll call for this epoch.
     pub(super) waited: Duration,
     pub(super) running: usize,
-    /// Whether a fence may still have the extension of an earlier epoch.
+    /// Whether a fence may still have a pass that was extended by the terms of an earlier epoch.
     pub(super) is_behind: bool,
-    /// Whether a fence is of a release that takes no extension.
+    /// Whether a fence is from a Hanse release that accepts no extended pass.
     pub(super) has_old_fence: bool,
 }
 
@@ -43,7 +43,7 @@ impl Tenures<'_> {
         self.stores.inventories.lock().get(key)?.permit.clone()
     }
 
-    /// The time for which a promise to a former host forbids the start.
+    /// The time for which a promise to a former host still forbids starting the workload.
     pub(super) async fn promised_for(
         &self,
         key: &WorkloadKey,
@@ -96,7 +96,7 @@ impl Tenures<'_> {
         Ok(())
     }
 
-    /// Confirms the stored terms, once nothing here counts on earlier terms. Returns whether the ledger waits for no confirmation.
+    /// Confirms the stored terms, once nothing here relies on earlier terms. Returns whether the ledger waits for no confirmation.
     pub(super) async fn confirm(
         &self,
         slice: &Slice,
@@ -132,7 +132,7 @@ impl Tenures<'_> {
         Ok(false)
     }
 
-    /// Finds out whether the workload's fences have the extension of `epoch`.
+    /// Finds out whether the workload's fences have a pass that is extended by the terms of `epoch`.
     pub(super) async fn call_roll(
         &self,
         key: &WorkloadKey,

@@ -27,7 +27,7 @@ pub(super) struct Trials<'a> {
 }
 
 impl Trials<'_> {
-    /// Answers one trial at a time. Runs until it is dropped.
+    /// Answers one trial at a time. Runs until the future is dropped.
     pub(super) async fn answer_trials(&self) {
         loop {
             let asked = self.stores.uplink.next_trial().await;
@@ -41,7 +41,7 @@ impl Trials<'_> {
         }
     }
 
-    /// The error says why this host would refuse the whole workload.
+    /// Dry-runs the placement of a trial. The error says why this host would refuse the whole workload.
     async fn try_out(&self, trial: &Trial) -> Result<Tried, String> {
         let ledger = self.stores.ledger;
         let Trial {

@@ -8,7 +8,7 @@ use crate::realize::{
 };
 
 impl Copies<'_> {
-    /// Leaves the barrier of the former role in `built`, or has the round remove it. `target` records which of the two.
+    /// Keeps the barrier of the former role in `built`, or makes the round remove it. `target.has_barrier` records whether the barrier was kept.
     pub(crate) fn keep_barrier(&self, built: &mut Built<'_>, live: &Live, target: &mut Target) {
         let workloads = self.stores.workloads;
         if target.probe.writable.is_none() {
@@ -30,7 +30,7 @@ impl Copies<'_> {
                 (wanted.object, target.has_barrier) = (kept, true);
             }
         }
-        // The pods of a release stop with their database, so it has no callers to wait for.
+        // The pods of a release stop with their database, so the database has no clients to wait for.
         let is_due = workloads.with_copy(key, target.epoch, |watched| {
             Some(watched.is_edit_due(target.role))
         });

@@ -16,14 +16,14 @@ use crate::realize::{
 
 const CHORES_AT_ONCE: usize = 16;
 
-/// A member often becomes a follower in a move, whose pods come first.
+/// The delay before a new follower pulls images. A member often becomes a follower in a move, and the pods of that move come first.
 const PULL_AFTER: Duration = Duration::from_mins(1);
 
-/// A node may be replaced, or delete an unused image.
+/// How often a follower pulls the images again. A node may be replaced, or may delete an unused image.
 const PULL_EVERY: Duration = Duration::from_hours(6);
 
 impl Copies<'_> {
-    /// Works until `stop`.
+    /// Runs the chores that are due, until `stop` is cancelled.
     pub(crate) async fn do_chores(&self, stop: &CancellationToken) {
         let workloads = self.stores.workloads;
         let http = &LazyLock::new(pod_client);

@@ -1,5 +1,4 @@
-//! Has a follower's database cloned anew, and keeps its `Cluster`. In a source, that object belongs to another tool, and backups and
-//! generated Secrets belong to that object.
+//! Triggers a new clone of a follower's database, without deleting its `Cluster`. In a source, the `Cluster` belongs to another tool, and backups and generated Secrets belong to the `Cluster`.
 
 use hanse_core::data::{CLONED_ANNOTATION, DATABASE_LABEL, Role};
 use hanse_crds::names::WORKLOAD_LABEL;
@@ -48,10 +47,10 @@ impl Copies<'_> {
         Ok(false)
     }
 
-    /// Returns whether any Job, claim or pod of an instance was left.
+    /// Deletes the Jobs, PVCs and pods of the instances of `cluster`. Returns whether any of them still existed.
     async fn delete_instances(&self, cluster: &ObjectId) -> Result<bool, CallError> {
         let mut is_left = false;
-        // The Job that has saved the database belongs to the `Cluster` too. Its ended pod would keep a claim from being deleted.
+        // The Job that has saved the database belongs to the `Cluster` too. Its ended pod would keep a PVC from being deleted.
         for kind in [("batch", "Job"), CLAIMS] {
             let (api, parts) = self.parts(cluster, kind).await?;
             is_left |= !parts.is_empty();
@@ -99,7 +98,7 @@ impl Copies<'_> {
         Ok((api, parts))
     }
 
-    /// `CloudNativePG` bootstraps only a `Cluster` whose status knows no instance.
+    /// Clears the status of `cluster`, because `CloudNativePG` bootstraps only a `Cluster` whose status lists no instance.
     async fn forget_instances(&self, cluster: &ObjectId) -> Result<(), CallError> {
         let api = self.stores.objects.api(cluster, "v1").await?;
         let empty = Patch::Merge(json!({"status": null}));
@@ -109,7 +108,7 @@ impl Copies<'_> {
     }
 }
 
-/// Before version 1.30, only the number of the last instance says so.
+/// Whether `cluster` was bootstrapped. Before `CloudNativePG` 1.30, only the number of the last instance shows that.
 fn is_initialized(cluster: &Value) -> bool {
     let status = &cluster["status"];
     let mut conditions = status["conditions"].as_array().into_iter().flatten();

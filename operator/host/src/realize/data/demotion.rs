@@ -7,9 +7,9 @@ use super::Copies;
 use crate::realize::{ledger::LOOK_AGAIN, remove::waves::ends};
 
 impl Copies<'_> {
-    /// To be called after the objects were applied for the new role.
+    /// Confirms the removal once the former primary takes no more writes. Call this after the objects were applied for the new role.
     pub(crate) async fn confirm_demotion(&self, key: &WorkloadKey, removal: Removal) -> Next {
-        // The pod of a database stays, and its fence must not keep the extension of a primary.
+        // The pod of a database stays, and its fence must not keep the extended pass of a primary.
         match tokio::try_join!(biased; self.takes_writes(key), self.tenures.call_roll(key, removal.epoch))
         {
             Ok((false, roll)) if !roll.is_behind => {

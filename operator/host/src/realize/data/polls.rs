@@ -23,7 +23,7 @@ use crate::realize::{
     state::copy::{POLL_IN_HANDOVER, Polled, Target},
 };
 
-/// A database works on a request that was given up, so a short timeout would pile requests up in a pod that lacks CPU.
+/// The timeout of a poll. A database keeps working on an abandoned request, so a short timeout would pile up requests in a pod that lacks CPU.
 const ANSWER_WITHIN: Duration = Duration::from_mins(1);
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 const MAX_METRICS_BYTES: usize = 4 << 20;
@@ -64,7 +64,7 @@ pub(crate) fn running(selector: &str) -> ListParams {
         .fields("status.phase=Running")
 }
 
-/// The address of a pod that stays. The operator calls no pod in the network of a node.
+/// The address of a pod that is not terminating. The operator calls no pod with `hostNetwork`.
 pub(crate) fn address_of(pod: &Value) -> Option<IpAddr> {
     if !pod["metadata"]["deletionTimestamp"].is_null() || pod["spec"]["hostNetwork"] == true {
         return None;
@@ -73,7 +73,7 @@ pub(crate) fn address_of(pod: &Value) -> Option<IpAddr> {
 }
 
 impl Copies<'_> {
-    /// Polls until it is dropped.
+    /// Polls the copies that are due. Runs until the future is dropped.
     pub(crate) async fn poll_copies(&self) {
         self.stores.workloads.copy_added.notified().await;
         let Some(http) = pod_client() else { return };
@@ -196,7 +196,7 @@ impl Copies<'_> {
             )
         })?;
         let mut sample = probe.read(&metrics);
-        // A mover knows neither name.
+        // A mover knows neither the workload's name nor the member's, so its message has placeholders.
         let names = format!("{} {}", poll.key.argument(), self.stores.cluster.member);
         sample.problem = sample
             .problem

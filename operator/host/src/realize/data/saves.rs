@@ -1,4 +1,4 @@
-//! Saves the files of a diverged database. The report of the saved copy lets the owner have the database cloned anew.
+//! Saves the files of a diverged database. Once the saved copy is reported, the owner can have the database cloned again.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ impl Copies<'_> {
         next
     }
 
-    /// Returns the reason why the files are not saved yet.
+    /// Starts the Job that saves the files. Returns the reason why the files are not saved yet.
     async fn run_job(&self, key: &WorkloadKey, save: &Save) -> Result<Option<String>, CallError> {
         let namespace = &save.cluster.namespace;
         let cluster = self.fetch(&save.cluster).await?;
@@ -64,7 +64,7 @@ impl Copies<'_> {
             );
             return Ok(Some(format!("its primary instance has no claim; {remedy}")));
         };
-        // The claim of an earlier save may have been enlarged, and the pods of a Job cannot change.
+        // Existing objects are not applied again: the PVC of an earlier save may have been enlarged, and the pods of a Job cannot change.
         let (store, mut job) = (database.store(), database.job(save.epoch, &save.image));
         self.stores.leave_users(key, &mut job);
         self.stores

@@ -33,20 +33,20 @@ use crate::realize::{
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// The application stands still from a mover's order until this host has seen the cut.
+/// The poll interval if the application is paused for snapshots. The pause lasts from a mover's order until this host has seen that the snapshots are cut.
 const LOOK_IN_PAUSES: Duration = Duration::from_millis(200);
 
-/// The snapshot controller also reports a conflict between its own writes as an error, until its next attempt.
+/// How old an order must be before an error fails it. The snapshot controller also reports a conflict between its own writes as an error, until its next attempt.
 const ERROR_LASTS: Duration = Duration::from_secs(10);
 
-/// The characters of a cause that the mover passes on.
+/// The most characters of a cause that the mover passes on.
 const MAX_CAUSE_CHARS: usize = 300;
 
 /// The state of an order's objects.
 enum Step {
     Reads(SocketAddr),
     Failed(String),
-    /// The object that is not ready, and the remedy if that lasts.
+    /// An object is not ready. `cause` names it, with the remedy if that lasts.
     Awaits {
         is_cut: bool,
         cause: &'static str,
@@ -55,7 +55,7 @@ enum Step {
     Uploads,
 }
 
-/// The news for a mover about an order.
+/// The reply to a mover about an order.
 enum Reply {
     Nothing,
     Cut,
@@ -107,7 +107,7 @@ impl Copies<'_> {
         })
     }
 
-    /// Returns `None` if the mover does not answer.
+    /// Answers a mover's open orders, and deletes the objects of its dropped orders. Returns `None` if the mover does not answer.
     async fn serve_mover(
         &self,
         http: &reqwest::Client,
@@ -273,7 +273,7 @@ impl Copies<'_> {
     }
 }
 
-/// The order that an object was made for, if `pod` owns that object and nobody deletes it yet.
+/// The order that an object was made for, if `pod` owns that object and the object is not being deleted.
 fn order_of(metadata: &ObjectMeta, pod: &Value) -> Option<u32> {
     let mut owners = metadata.owner_references.iter().flatten();
     let is_owned = owners.any(|owner| pod["metadata"]["uid"] == owner.uid);

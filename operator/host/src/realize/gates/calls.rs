@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::Gates;
 
-/// All requests of one kind of gate run at once, and end before the next check.
+/// The timeout of a request. All requests of one kind of gate run concurrently, and end before the next check.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
 /// The label by which an administrator lets the owner's workloads of a namespace query Prometheus, with the value `allowed`.
@@ -25,7 +25,7 @@ const METRICS_LABEL: &str = "hanse.dev/metrics";
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
-/// The cause of a failed request. It leaves the URL out, which may have credentials.
+/// The cause of a failed request. Omits the URL, which may contain credentials.
 fn cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         format!("no answer within {} s", ANSWER_WITHIN.as_secs())

@@ -54,7 +54,7 @@ impl Gates<'_> {
         self.stores.workloads.with(key, |state| state.record.take());
     }
 
-    /// Takes over the revision that a round is about to apply, and begins or ends its test.
+    /// Records the revision that a round is about to apply, and begins or ends its test.
     pub(crate) async fn learn(&self, verified: &Verified<'_>) {
         let workloads = self.stores.workloads;
         let (key, spec) = (verified.key(), verified.spec());
@@ -125,7 +125,7 @@ impl Gates<'_> {
         });
     }
 
-    /// The start of a test. A soak begins again after a restart of the operator, and a failure stays.
+    /// Returns the initial soak of a test. A soak begins again after a restart of the operator, and a failure stays.
     fn stored_soak(&self, key: &WorkloadKey, assignment: &Assignment) -> Soak {
         let inventories = self.stores.inventories.lock();
         let failure = inventories

@@ -21,7 +21,7 @@ struct Check {
 }
 
 impl Gates<'_> {
-    /// `None` after a failure, which is final.
+    /// Checks all gates once. Returns `None` after a failure, which is final.
     pub(super) async fn read(&self, key: &WorkloadKey) -> Option<Reading> {
         let check = self.stores.workloads.with_test(key, |test| {
             test.soak.failure().is_none().then(|| Check {
@@ -60,7 +60,7 @@ impl Gates<'_> {
             return Some(broken);
         }
         let unready = self.readiness(key, check.revision);
-        // Until the objects are ready, an old pod may still have the fault that this revision mends.
+        // Until the objects are ready, an old pod may still have the fault that this revision fixes.
         let pods = scope.pods.iter();
         let pods: Vec<_> = pods
             .filter(|pod| unready.is_none() || old_pods.is_new(pod))
@@ -76,7 +76,7 @@ impl Gates<'_> {
         Some(reading.unwrap_or(Reading::Healthy))
     }
 
-    /// A task is ready once it has started, and may fail later. A slow task pauses the rollout, because a rollback would kill it.
+    /// Returns an inconclusive reading while a new task runs. A task is ready once it has started, and may fail later. A slow task pauses the rollout, because a rollback would kill it.
     fn running_task(&self, key: &WorkloadKey, tasks: &[ObjectId]) -> Option<Reading> {
         let is_running =
             |id: &&ObjectId| self.stores.live.is_of(id, key) && self.stores.live.end(id).is_none();
@@ -84,7 +84,7 @@ impl Gates<'_> {
         Some(Reading::Inconclusive(format!("{task} has not ended")))
     }
 
-    /// The gate of readiness. A follower of `spec.data` also needs a current copy.
+    /// Checks the readiness gate. A follower of `spec.data` also needs a current copy.
     fn readiness(&self, key: &WorkloadKey, revision: u32) -> Option<Reading> {
         let slice = self.stores.ledger.slice();
         let placement = slice.as_ref().and_then(|slice| slice.placements.get(key));

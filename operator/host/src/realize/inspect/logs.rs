@@ -24,10 +24,10 @@ const MAX_READ_BYTES: u64 = 16 * 1024 * 1024;
 
 const CONTAINERS_AT_ONCE: usize = 8;
 
-/// The time for one container, so that a dead node delays the other pods only this long.
+/// The timeout for one container, so that a dead node delays the other pods only this long.
 const CONTAINER_WITHIN: Duration = Duration::from_secs(3);
 
-/// The time for all containers, within the time of a request.
+/// The timeout for all containers, which is shorter than the timeout of a request.
 const PAGE_WITHIN: Duration = Duration::from_secs(6);
 
 pub(super) async fn page(cluster: &Cluster, scope: &Scope, query: &LogQuery) -> LogPage {
@@ -53,7 +53,7 @@ pub(super) async fn page(cluster: &Cluster, scope: &Scope, query: &LogQuery) -> 
         .buffered(CONTAINERS_AT_ONCE);
     let mut bytes = 0;
     while let Some(mut next) = read.next().await {
-        // Each container has at least one line, which may exceed its share. Such lines wait once the page is twice its size.
+        // Each container has at least one line, which may exceed its share. Such lines wait for the next page once the page is twice its size.
         bytes += next.bytes;
         if bytes > 2 * PAGE_BYTES {
             next.stream.lines.clear();

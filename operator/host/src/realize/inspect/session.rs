@@ -1,4 +1,4 @@
-//! Serves one shell or tunnel: it answers the user's `kubectl` as an API server with one pod, and passes that pod's stream on.
+//! Serves one shell or tunnel: it answers the user's `kubectl` as an API server with one pod, and proxies that pod's stream.
 
 use std::{
     convert::Infallible,
@@ -41,13 +41,13 @@ use tokio_util::{io::InspectReader, task::AbortOnDropHandle};
 
 use crate::realize::{objects::id::ObjectId, stores::Stores};
 
-/// `kubectl` uses one connection for its documents and one for the stream, and tries a second protocol after a refusal.
+/// `kubectl` uses one connection for its API requests and one for the stream, and tries a second protocol after a refusal.
 const MAX_CONNECTIONS: usize = 8;
 
 /// The time for the handshake and the requests of one connection, before its stream begins.
 const STREAM_WITHIN: Duration = Duration::from_secs(30);
 
-/// After the end of the pod's output, `kubectl` has this long to read the rest. A close would discard the buffers on the way.
+/// After the end of the pod's output, `kubectl` has this long to read the rest. A close would discard the data that is still buffered.
 const READ_WITHIN: Duration = Duration::from_mins(2);
 
 /// A stream without traffic ends after this time, which is the kubelet's default for its own streams.
@@ -56,7 +56,7 @@ const IDLE_FOR: Duration = Duration::from_hours(4);
 /// `kubectl` pings this often, so no stream is ever silent.
 const PING_EVERY: Duration = Duration::from_secs(5);
 
-/// The pings of both sides and their answers stay below this, even as frames of SPDY inside a `WebSocket`. One typed command exceeds it.
+/// The bytes per ping interval up to which a stream counts as idle. The pings of both sides and their answers stay below this, even as frames of SPDY inside a `WebSocket`. One typed command exceeds it.
 const PING_BYTES: usize = 256;
 
 const BUFFER_BYTES: usize = 64 << 10;
@@ -68,12 +68,12 @@ pub(super) struct Session {
     meeting: Meeting,
     pod: Value,
     acceptor: TlsAcceptor,
-    /// The words of the Event for the member that asks.
+    /// The description of the requesting member, for the Event.
     asker: String,
 }
 
 impl Session {
-    /// Both sides use one certificate, whose key only the encrypted response carries.
+    /// Creates a session and its credentials. Both sides use one certificate, whose key only the encrypted response carries.
     pub(super) fn new(
         meeting: Meeting,
         pod: Value,
@@ -115,7 +115,7 @@ impl Session {
         ))
     }
 
-    /// Ends with the stream, or once `kubectl` has no connection and opens none.
+    /// Serves the connections of `kubectl`. Ends with the stream, or once `kubectl` has no connection and opens none.
     pub(super) async fn serve(&self, stores: &Stores<'_>) {
         let mut connections = FuturesUnordered::new();
         let mut next = Box::pin(stores.uplink.meet(&self.meeting, Side::Host));
@@ -133,7 +133,7 @@ impl Session {
         }
     }
 
-    /// Returns whether the connection has carried the stream.
+    /// Serves one connection. Returns whether it has carried the stream.
     async fn serve_connection(&self, stores: &Stores<'_>, stream: DuplexStream) -> bool {
         let upgrades = Mutex::new(None);
         let opening = async {
@@ -150,7 +150,7 @@ impl Session {
         let Ok(Some((user, pod))) = timeout(STREAM_WITHIN, opening).await else {
             return false;
         };
-        // In a task of its own, so that a dump delays no round.
+        // The stream runs in a task of its own, so that a large transfer delays no round.
         _ = AbortOnDropHandle::new(tokio::spawn(splice(user, pod))).await;
         true
     }
@@ -176,7 +176,7 @@ impl Session {
         })
     }
 
-    /// Passes on only the headers of the upgrade, so that the user can impersonate nobody.
+    /// Opens the pod's stream. Forwards only the headers of the upgrade, so that the user can impersonate nobody.
     async fn open_stream(
         &self,
         stores: &Stores<'_>,
@@ -225,7 +225,7 @@ impl Session {
         Ok((response, Some(both)))
     }
 
-    /// The Event lacks the command, which may have a password.
+    /// Records an Event about the session on the pod. The Event omits the command, which may contain a password.
     async fn record(&self, cluster: &Cluster, subresource: &str) {
         let event = Event {
             type_: EventType::Normal,
@@ -268,7 +268,7 @@ fn refusal(status: StatusCode, message: &str) -> Response<Body> {
     )
 }
 
-/// Copies until the user has closed the connection or left it idle. Input that the pod no longer takes is dropped, so that its last output arrives.
+/// Copies bytes in both directions until the user has closed the connection or left it idle. Input that the pod no longer takes is dropped, so that its last output arrives.
 async fn splice(user: Upgraded, pod: Upgraded) {
     let (from_user, mut to_user) = io::split(TokioIo::new(user));
     let (from_pod, mut to_pod) = io::split(TokioIo::new(pod));

@@ -38,7 +38,7 @@ pub(super) struct Cast<'a> {
 }
 
 impl<'a> Cast<'a> {
-    /// `check` is the owner's Job. The error is the cause of a refusal.
+    /// Builds the objects of a rehearsal. `check` is the owner's Job. The error is the cause of a refusal.
     pub(super) async fn of(
         rehearsals: &Rehearsals<'_>,
         key: &'a WorkloadKey,
@@ -130,8 +130,7 @@ async fn limits_of(rehearsals: &Rehearsals<'_>, production: &str) -> Result<Vec<
     Ok(limits)
 }
 
-/// Holds the `check` to the admission policies of the namespace `production`, by a dry run there. The rehearsal does not get the labels
-/// that select these policies, because such a label may also open a network path to production.
+/// Checks the Job `check` against the admission policies of the namespace `production`, by a dry run there. The rehearsal does not get the labels that select these policies, because such a label may also open a network path to production.
 async fn admit_check(
     rehearsals: &Rehearsals<'_>,
     production: &str,
@@ -148,7 +147,7 @@ async fn admit_check(
         .write(&id, "v1", check, Write::TryCreate, Actor::Operator)
         .await
     {
-        // The API server finds a Job of that name only after the admission.
+        // The API server reports a name conflict only after admission has passed.
         Ok(_) | Err(CallError::Conflict) => Ok(()),
         Err(error) => Err(format!(
             "namespace '{production}' would not admit the check Job: {error}"
@@ -156,7 +155,7 @@ async fn admit_check(
     }
 }
 
-/// Holds a guest's objects and its `check` to the rules of its grant.
+/// Checks a guest's objects and its `check` against the rules of its grant.
 fn admit_guest(
     rehearsals: &Rehearsals<'_>,
     key: &WorkloadKey,

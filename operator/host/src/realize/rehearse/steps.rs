@@ -38,7 +38,7 @@ const PINNED_WITHIN: Duration = Duration::from_mins(1);
 const NOT_ENFORCED: &str = "the cluster has not proven that it enforces NetworkPolicies, so the copy could reach production: install an \
     enforcer, such as Calico, Cilium or kube-router";
 
-/// The end of a rehearsal before its last step: `Failed` judges the copy, and `Inconclusive` is a refusal.
+/// The end of a rehearsal before its last step: `Failed` means that the copy is faulty, and `Inconclusive` is a refusal.
 type Stop = Verdict;
 
 #[expect(
@@ -49,10 +49,10 @@ fn refused(cause: impl ToString) -> Stop {
     Verdict::Inconclusive(cause.to_string())
 }
 
-/// The rehearsal's resolver.
+/// The rehearsal's DNS resolver.
 struct Resolver {
     address: String,
-    /// The end of all names in this cluster.
+    /// The DNS domain of this cluster.
     domain: String,
 }
 
@@ -91,7 +91,7 @@ impl Run<'_> {
             .note(self.key, |progress| progress.step = step);
     }
 
-    /// Makes the namespace, and proves its isolation. No Secret of the application and no data is there before that.
+    /// Makes the namespace, and proves its isolation. No Secret of the application and no data enters the namespace before that proof.
     async fn prepare(&self) -> Result<Resolver, Stop> {
         let production = self
             .read("", ("", "Namespace"), &self.scene.production)
@@ -222,7 +222,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Fills new claims with the follower's newest copy.
+    /// Fills new PVCs with the follower's newest copy.
     async fn restore(&self, movers: &[Value]) -> Result<(), Stop> {
         for name in movers.iter().flat_map(Scene::claims_of) {
             let claim = self
@@ -321,7 +321,7 @@ impl Run<'_> {
         }
     }
 
-    /// Whether the Job has succeeded.
+    /// Waits until the Job ends. Returns whether it has succeeded.
     async fn await_job(&self, name: &str, step: &str) -> bool {
         loop {
             let job = self

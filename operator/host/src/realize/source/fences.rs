@@ -1,8 +1,6 @@
-//! Gives the pods of a source their fences, and takes the fences away again. Both replace the pods, one after the other.
+//! Gives the pods of a source their fences, and removes the fences again. Both changes replace the pods, one after the other.
 //!
-//! The hold requires fences only after a dry run has shown that the webhook adds them and that the cluster admits the result, and after a
-//! [`trial`](super::trial). If a pod still does not start with its first fence, the host takes the fences away again, unless the ledger
-//! counts on them.
+//! The hold requires fences only after a dry run has shown that the webhook adds them and that the cluster admits the result, and after a [`trial`](super::trial). If a pod still does not start with its first fence, the host removes the fences again, unless the ledger relies on them.
 
 use std::time::Duration;
 
@@ -25,10 +23,10 @@ use crate::realize::{
     },
 };
 
-/// How soon a source is looked at again while a pod lacks its fence.
+/// How soon a source is checked again while a pod lacks its fence.
 pub(super) const CHECK_EVERY: Duration = Duration::from_secs(2);
 
-/// The kubelet has restarted a container this often after about half a minute.
+/// The number of restarts at which a pod fails its trial. The kubelet has restarted a crashing container this often after about half a minute.
 const CRASHES_TO_FAIL: u64 = 3;
 
 const NO_WEBHOOK: &str = "its pods get no fence: the API server has to reach the operators' port `webhook.port`, so run \
@@ -37,14 +35,14 @@ const NO_WEBHOOK: &str = "its pods get no fence: the API server has to reach the
 /// The fences that a source's pods are to have.
 pub(super) struct Fencing {
     admission: Admission,
-    /// A pod of each object, by the object's title.
+    /// A pod of each object for a dry run, with the object's kind and name.
     test_pods: Vec<(String, Value)>,
     trial_pods: Vec<Value>,
     epoch: Epoch,
     generation: Generation,
     /// Whether the fences are to have a hard stop, which the source confirms to the ledger.
     stops_hard: bool,
-    /// Whether the ledger counts on that hard stop.
+    /// Whether the ledger relies on that hard stop.
     is_confirmed: bool,
 }
 
@@ -116,7 +114,7 @@ impl Sources<'_> {
             if let Some(obstacle) = test_webhook(holder, fencing).await? {
                 return Ok(Some(obstacle));
             }
-            // Fences that the ledger counts on are required again at once, also if somebody has deleted the hold.
+            // Fences that the ledger relies on are required again at once, also if somebody has deleted the hold.
             if with_trial
                 && !fencing.is_confirmed
                 && let Some(obstacle) = self.try_fences(holder, &fencing.trial_pods).await?
@@ -129,7 +127,7 @@ impl Sources<'_> {
         Ok(None)
     }
 
-    /// Replaces the next pod that lacks its fence. Returns what remains to be done, in words.
+    /// Replaces the next pod that lacks its fence. Returns a message about the remaining work.
     pub(super) async fn replace_unfenced(
         &self,
         holder: &Holder<'_>,
@@ -175,7 +173,7 @@ impl Sources<'_> {
         )))
     }
 
-    /// Notes whether the pods work with their first fences. Returns the wait for a pod that has yet to show that.
+    /// Records whether the pods work with their first fences. Returns a message about a fenced pod that is not ready yet.
     async fn watch_trial(
         &self,
         key: &WorkloadKey,
@@ -217,7 +215,7 @@ impl Sources<'_> {
         }))
     }
 
-    /// Replaces the pods with a fence after a failed trial. Returns the cause in words; `None` if no trial has failed.
+    /// Replaces the fenced pods after a failed trial. Returns a message with the cause; `None` if no trial has failed.
     pub(super) async fn give_up_fences(
         &self,
         holder: &Holder<'_>,
@@ -261,7 +259,7 @@ impl Sources<'_> {
         )))
     }
 
-    /// Replaces the next pod with a fence, before the deletion of its workload ends the passes. Returns the cause of a wait.
+    /// Replaces the next fenced pod, before the deletion of its workload ends the passes. Returns the cause of a wait.
     pub(in crate::realize) async fn replace_fenced(
         &self,
         key: &WorkloadKey,
@@ -295,7 +293,7 @@ impl Sources<'_> {
         )))
     }
 
-    /// Whether the fences alone keep the application from running, so that its pods may stay for the return of the lease.
+    /// Whether the fences alone keep the application from running, so that its pods may stay until the lease returns.
     pub(in crate::realize) async fn has_only_fenced_pods(
         &self,
         key: &WorkloadKey,
@@ -310,7 +308,7 @@ impl Sources<'_> {
     }
 }
 
-/// Evicts one of the `outdated` pods, unless another of the application's `pods` starts or ends. Returns the state in words.
+/// Evicts one of the `outdated` pods, unless another of the application's `pods` is starting or terminating. Returns a status message.
 async fn evict_next(
     holder: &Holder<'_>,
     pods: &[Value],
@@ -323,7 +321,7 @@ async fn evict_next(
     if let Some(pod) = pods.iter().find(is_changing) {
         return Ok(format!("the restart waits for pod '{}'", name_of(pod)));
     }
-    // An unready pod goes first, because it may use up the budget of the others. A `StatefulSet` also begins with its last pod.
+    // An unready pod goes first, because it may use up the disruption budget of the others. A `StatefulSet` also begins with its last pod.
     let mut candidates: Vec<_> = outdated
         .iter()
         .filter(|pod| is_replaced(pod))
@@ -353,7 +351,7 @@ async fn evict_next(
     Ok(state)
 }
 
-/// The command that deletes the first of these pods, as many as fit into a message.
+/// The `kubectl` command that deletes the first of these pods, as many as fit into a message.
 fn deletion_of(namespace: &str, pods: &[&Value]) -> String {
     const NAMED_PODS: usize = 6;
     let names: Vec<_> = pods
@@ -403,7 +401,7 @@ fn fails_to_start(pod: &Value) -> bool {
             || statuses("initContainerStatuses").any(is_stuck_fence))
 }
 
-/// Whether a controller replaces the pod, and loses no work by that.
+/// Whether the pod has a controller that replaces it without losing work: any controller but a Job.
 pub(super) fn is_replaced(pod: &Value) -> bool {
     let mut owners = pod["metadata"]["ownerReferences"]
         .as_array()

@@ -1,4 +1,4 @@
-//! Copies Helm's records from the source into the owner's other hosts, where Helm does not see them until a takeover.
+//! Copies Helm's release records (its release Secrets) from the source into the owner's other hosts, where Helm does not see them until a takeover.
 //!
 //! A record has the chart and all its values, so it stays out of the ledger and of other owners' clusters.
 
@@ -29,17 +29,17 @@ use tracing::warn;
 use super::Sources;
 use crate::realize::objects::id::ObjectId;
 
-/// The records that are copied: Helm's default for `--history-max`.
+/// The number of records that are copied: Helm's default for `--history-max`.
 const MAX_RECORDS: usize = 10;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
-/// An upgrade that changes no object has no other sign.
+/// How often the records are copied in any case, because nothing else shows an upgrade that changes no object.
 const COPY_EVERY: Duration = Duration::from_mins(1);
 
 const COPY_AGAIN: Duration = Duration::from_secs(10);
 
-/// A new version, or the end of an upgrade, has a new record.
+/// The workload's generation, and whether an upgrade is under way. A new version, or the end of an upgrade, means a new record.
 type Sign = (Generation, bool);
 
 fn label<'a>(record: &'a ObjectMeta, name: &str) -> &'a str {
@@ -138,7 +138,7 @@ impl Sources<'_> {
         ))
     }
 
-    /// Runs until it is dropped.
+    /// Copies the records of each Helm release whose source is another member. Runs until the future is dropped.
     pub(in crate::realize) async fn copy_records(&self) {
         let (mut slices, mut due) = (
             self.stores.uplink.slice(),
@@ -285,7 +285,7 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Helm would deploy a forged record with its user's rights, so most voters have to certify the source's key.
+    /// Sends a query to the source. Helm would deploy a forged record with its user's rights, so most voters have to certify the source's key.
     async fn ask_source(
         &self,
         slice: &Slice,

@@ -1,7 +1,6 @@
-//! Makes the missing objects of a source again from the last capture, once its owner asks for that.
+//! Recreates the missing objects of a source from the last capture, once its owner asks for that.
 //!
-//! An object that exists is written only if it has replaced the captured object or is older than that. So a restore undoes no upgrade.
-//! Without a watermark, a Secret with other values counts as replaced.
+//! An object that exists is written only if it has replaced the captured object or is older than the captured object. So a restore undoes no upgrade. Without a watermark, a Secret with other values counts as replaced.
 
 use hanse_core::{
     command::Command,
@@ -27,7 +26,7 @@ use crate::realize::{
 pub(super) struct Restore {
     asked: Epoch,
     source: Source,
-    /// `None` just after the first capture.
+    /// The age of the captured objects; `None` just after the first capture.
     watermark: Option<Watermark>,
     objects: Vec<Deployed>,
 }
@@ -58,7 +57,7 @@ impl Sources<'_> {
         })
     }
 
-    /// Notes each claim that lacks the data, before a restored object can start a pod on that claim.
+    /// Records each PVC that lacks the data, before a restored object can start a pod on that PVC.
     pub(super) async fn give_up_claims(
         &self,
         restore: &Restore,
@@ -79,7 +78,7 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Returns the cause of a wait.
+    /// Applies the missing and outdated objects, and confirms the restore to the ledger. Returns the cause of a wait.
     pub(super) async fn restore(
         &self,
         key: &WorkloadKey,
@@ -113,7 +112,7 @@ impl Sources<'_> {
         for deployed in written {
             self.give_to_maker(deployed).await?;
         }
-        // The pods have started with the passwords of a new install, which do not open the data.
+        // The pods have started with the passwords of a new install, which do not match the restored data.
         if let Some(holder) = self.holder(key, observed).filter(|_| has_other_secrets) {
             for pod in holder.pods().await?.iter().filter(|pod| is_replaced(pod)) {
                 stores
@@ -150,7 +149,7 @@ impl Sources<'_> {
     }
 }
 
-/// A claim gets its data from its mover. An object outside the release belongs to its cluster, or to another workload.
+/// Whether a restore may overwrite `found`. A PVC gets its data from its mover. An object outside the release belongs to its cluster, or to another workload.
 fn may_overwrite(
     key: &WorkloadKey,
     restore: &Restore,
@@ -158,7 +157,7 @@ fn may_overwrite(
     found: &DynamicObject,
 ) -> bool {
     let of_workload = found.labels().get(names::WORKLOAD_LABEL);
-    // Without a watermark, only its values show that a new install has replaced a Secret.
+    // Without a watermark, only the values of a Secret show that a new install has replaced it.
     let is_outdated = restore.replaces(&deployed.id.kind, found)
         || restore.watermark.is_none() && has_other_values(deployed, found);
     is_outdated

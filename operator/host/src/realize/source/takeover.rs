@@ -1,4 +1,4 @@
-//! Moves the source. The new source hands the objects that Hanse has applied to its Helm, and the former source takes Helm's objects back.
+//! Moves the source. The new source hands the objects that Hanse has applied over to Helm, and the former source takes Helm's objects back.
 //!
 //! Either way the pods restart once, because their fences move between their templates and the webhook.
 
@@ -67,7 +67,7 @@ fn claim_templates(object: &Value) -> Vec<&Value> {
         .collect()
 }
 
-/// The managed fields of `object` with the fields of its deployers as Hanse's, so that Hanse's next apply removes the fields that it lacks.
+/// Returns the `managedFields` of `object`, with the fields of the deploying tools transferred to Hanse. Hanse's next apply then removes the fields that its manifest lacks.
 fn as_applied_by_hanse(id: &ObjectId, object: &DynamicObject, api_version: &str) -> Vec<Value> {
     let (mut fields, mut entries) = (json!({}), Vec::new());
     if id.group_kind().is_database() {
@@ -91,7 +91,7 @@ fn as_applied_by_hanse(id: &ObjectId, object: &DynamicObject, api_version: &str)
 }
 
 impl Sources<'_> {
-    /// The rest of a takeover by this member; `None` if the ledger has its confirmation.
+    /// The remaining work of a takeover by this member; `None` if the ledger has the confirmation of the takeover.
     pub(super) fn due_handover(&self, built: &Built<'_>) -> Option<Handover> {
         let verified = &built.verified;
         let (key, written, namespace) = (
@@ -117,7 +117,7 @@ impl Sources<'_> {
         Some(Handover { source, objects })
     }
 
-    /// Whether this cluster can be a source. Until then it stays an ordinary host, so that a takeover stops no application.
+    /// Returns the reason why this cluster cannot be a source yet, if any. Meanwhile the cluster stays an ordinary host, so that a takeover stops no application.
     pub(super) async fn can_take_over(
         &self,
         key: &WorkloadKey,
@@ -132,7 +132,7 @@ impl Sources<'_> {
         }
     }
 
-    /// To be called once the hold is in place, and the webhook adds the fences.
+    /// Hands the objects over to the source's tool. Call this once the hold is in place and the webhook adds the fences.
     pub(super) async fn hand_over(
         &self,
         key: &WorkloadKey,
@@ -188,7 +188,7 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Hanse also owns the fields that it has patched, such as the replicas after a lease's end.
+    /// Gives up Hanse's ownership of the fields that it has patched, such as the replicas after a lease's end.
     async fn drop_changed_fields(&self, id: &ObjectId, version: &str) -> Result<(), CallError> {
         let Some(found) = self.stores.objects.get(id, version).await? else {
             return Ok(());
@@ -209,8 +209,7 @@ impl Sources<'_> {
             .await
     }
 
-    /// A follower's `StatefulSet` has one more claim template, and templates cannot change. So it is made anew, and adopts its pods and
-    /// claims. Any other deletion than orphaning would take the claims along that it still owns.
+    /// Deletes a `StatefulSet` whose PVC templates differ from `wanted`. A follower's `StatefulSet` has one more template, and templates are immutable. The recreated `StatefulSet` adopts the pods and PVCs. The deletion orphans them, because any other deletion would also delete the PVCs that the old object still owns.
     async fn replace_if_templates_differ(
         &self,
         id: &ObjectId,
@@ -231,7 +230,7 @@ impl Sources<'_> {
         }
         let gone = async {
             while let Some(found) = objects.get(id, version).await? {
-                // With `whenDeleted: Delete`, its controller may own the claims again after the garbage collector has released them.
+                // With `whenDeleted: Delete`, its controller may own the PVCs again after the garbage collector has released them.
                 if found.metadata.deletion_timestamp.is_none()
                     && claims::retain(objects, id, version, &found).await?
                 {
@@ -247,8 +246,7 @@ impl Sources<'_> {
             .map_err(|_| CallError::Unavailable(format!("{id} is still being deleted")))?
     }
 
-    /// Deletes each pod of a `StatefulSet` that lacks the claim of a template. Its controller would try to add that claim forever, and
-    /// would neither scale nor roll.
+    /// Deletes each pod of a `StatefulSet` that lacks the PVC of a template. The controller would try to add that PVC forever, and would neither scale nor roll.
     async fn restart_pods_without_claims(
         &self,
         key: &WorkloadKey,
@@ -276,7 +274,7 @@ impl Sources<'_> {
         Ok(())
     }
 
-    /// Makes the objects of a former source the objects of an ordinary host. Returns the cause of a wait.
+    /// Turns the objects of a former source into the objects of an ordinary host. Returns the cause of a wait.
     pub(super) async fn take_back(
         &self,
         built: &Built<'_>,
@@ -312,7 +310,7 @@ impl Sources<'_> {
         Ok(None)
     }
 
-    /// Gives an object of a former source Hanse's marks, and the fields of its deployers. Returns whether it is the workload's.
+    /// Adds Hanse's marks to an object of a former source, and transfers the fields of the deploying tools to Hanse. Returns whether the object belongs to the workload.
     async fn adopt(
         &self,
         key: &WorkloadKey,
@@ -345,8 +343,7 @@ impl Sources<'_> {
         Ok(true)
     }
 
-    /// For a removal in a former source: enters the objects of its outdated release into `inventory`, except the claims. Returns whether
-    /// this member is a former source, whose hold then stays closed until these objects are gone.
+    /// For a removal in a former source: adds the objects of its outdated release to `inventory`, except the PVCs. Returns whether this member is a former source, whose hold then stays closed until these objects are gone.
     pub(in crate::realize) async fn take_back_to_remove(
         &self,
         key: &WorkloadKey,
@@ -397,7 +394,7 @@ impl Sources<'_> {
         Ok(true)
     }
 
-    /// The inventory's entries for the objects that have left the release since, so that they are pruned.
+    /// The inventory's entries for the objects that were removed from the release since this member was the source, so that they are pruned.
     pub(super) fn left_objects(built: &Built<'_>, observed: &Observed) -> Vec<(ObjectId, Entry)> {
         let manifests = &built.verified.spec().manifests;
         let left = observed.objects.iter().filter(|(id, _)| {
@@ -427,7 +424,7 @@ impl Sources<'_> {
     }
 }
 
-/// The objects of a former source's release, and of the workload's present version, each with its version.
+/// The objects of a former source's release, and of the workload's present version, each with its API version.
 fn objects_of(spec: &WorkloadSpec, observed: &Observed) -> BTreeMap<ObjectId, String> {
     let manifests = spec.manifests.iter();
     let present = manifests.map(|manifest| {
@@ -449,7 +446,7 @@ fn entry_of(id: &ObjectId, version: &str) -> Entry {
     }
 }
 
-/// Whether the source's tool has deployed `found`. Any other object that the application names belongs to its cluster.
+/// Whether the source's tool has deployed `found`. Any other object that the application refers to belongs to its cluster.
 fn is_of(source: &Source, found: &DynamicObject) -> bool {
     source.selects(&json!(found))
         && source

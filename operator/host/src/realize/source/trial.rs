@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{Pending, Sources, fences::name_of};
 use crate::realize::objects::{Actor, PodAction, Write, hold::Holder, id::ObjectId};
 
-/// A fence has its pass within seconds, and the movers have pulled its image to some nodes. A new node takes longer.
+/// The timeout of a trial pod. A fence gets its pass within seconds, and the movers have pulled its image to some nodes. A new node takes longer.
 const PASSES_WITHIN: Duration = Duration::from_mins(1);
 
 /// The pause after a failed trial. A trial pod that stayed would confuse the application's disruption budget.

@@ -1,4 +1,4 @@
-//! The claims of a source: notices a deleted claim, lets its deletion end, and never makes it again unasked.
+//! Tracks the PVCs of a source: notices a deleted PVC, lets its deletion finish, and never recreates it unless asked.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +18,10 @@ use crate::realize::{
     objects::{claims, inventory::Observed},
 };
 
-/// The claims of a namespace, by name.
+/// The PVCs of a namespace, by name.
 pub(super) type Claims = BTreeMap<String, LiveClaim>;
 
-/// The record of the source's claims after this look.
+/// Returns the record of the source's PVCs, updated from the `live` PVCs.
 pub(super) fn compare(built: &Built<'_>, known: Option<&Observed>, live: &Claims) -> KnownClaims {
     let placement = built.verified.placement();
     let before = known.map(|known| known.claims.clone()).unwrap_or_default();
@@ -29,7 +29,7 @@ pub(super) fn compare(built: &Built<'_>, known: Option<&Observed>, live: &Claims
     before.after(&copied, live, !placement.prepared, placement.orders.adopt)
 }
 
-/// In a source that runs, each `StatefulSet` makes its own claims. A held source makes only the claims that it has never had.
+/// Removes the PVCs that must not be created from `built`. In a running source, each `StatefulSet` creates its own PVCs. A held source creates only the PVCs that it has never had.
 pub(super) fn make_no_deleted_claim(built: &mut Built<'_>, observed: &Observed, live: &Claims) {
     let unwanted = built.objects.extract_if(.., |claim| {
         let name = &claim.id.name;
@@ -40,12 +40,12 @@ pub(super) fn make_no_deleted_claim(built: &mut Built<'_>, observed: &Observed, 
     built.done.extend(unwanted.map(|claim| claim.id));
 }
 
-/// The wait of a source that lacks a claim.
+/// Returns the cause of a wait if the source lacks a PVC.
 pub(super) fn loss(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<Wait> {
     lost_claim(built, observed, live).or_else(|| emptied_set(built, observed, live))
 }
 
-/// A `StatefulSet` without replicas keeps the mover of its first ordinal, although its policy may have deleted that ordinal's claims.
+/// Returns the cause of a wait for a `StatefulSet` without replicas. It keeps the mover of its first ordinal, although its retention policy may have deleted that ordinal's PVCs.
 fn emptied_set(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<Wait> {
     let mut gone = observed
         .claims
@@ -86,7 +86,7 @@ fn lost_claim(built: &Built<'_>, observed: &Observed, live: &Claims) -> Option<W
         "the data of claim '{name}', which {fate}: `kubectl hanse federate {workload} -n {namespace} --restore` brings it back from \
          another member"
     );
-    // A former primary still hands the data of a deleted claim over.
+    // A former primary still hands over the data of a deleted PVC.
     let cause = if observed.runs || matches!(role, Some(Role::Follower { .. })) {
         Cause::LostData
     } else {
@@ -110,7 +110,7 @@ impl Sources<'_> {
         Ok(live)
     }
 
-    /// Lets the movers start with an empty claim that a `StatefulSet` has made after its policy had deleted the former claim.
+    /// Lets the movers start with an empty PVC that a `StatefulSet` has created after its retention policy had deleted the former PVC.
     pub(super) async fn adopt_new_claims(&self, key: &WorkloadKey, observed: &Observed) {
         let (ledger, member) = (self.stores.ledger, &self.stores.cluster.member);
         let epoch = ledger
@@ -139,8 +139,7 @@ impl Sources<'_> {
         }
     }
 
-    /// Stops each mover that alone keeps a deleted claim alive, or that follows while the hold is unproven. A deleted claim is still
-    /// copied while the application uses it, and for a handover. Returns the `cause` of the round's wait.
+    /// Stops each mover that is the last user of a deleted PVC, or that follows while the hold is not proven to work. A deleted PVC is still copied while the application uses it, and for a handover. Returns the `cause` of the round's wait.
     pub(super) async fn stop_harmful_movers(
         &self,
         built: &mut Built<'_>,
