@@ -1,31 +1,29 @@
-//! Which operator of a member acts on its cluster, if the member has several.
+//! Elects the operator that acts on the cluster, if a member has several operators.
 //!
 //! ```text
 //!  active    acts on the cluster ── renews ──► Lease ◄── looks ── standby    sends heartbeats, acts on nothing
 //!                                                         └─ given up, or not renewed for too long: takes it
 //! ```
 //!
-//! Every operator of a member renews the member's lease in the federation, so that no single operator is missed. A `Lease` object in the
-//! cluster's own API server names the active operator. Times are on one operator's monotonic clock: as in Kubernetes' controllers, another
-//! operator's timestamps are only compared with its earlier timestamps.
+//! Every operator of a member renews the member's lease in the federation, so that the loss of one operator does not end that lease. A `Lease` object in the cluster's own API server names the active operator. Times are on one operator's monotonic clock: as in Kubernetes' controllers, another operator's timestamps are only compared with its earlier timestamps.
 
 use std::time::Duration;
 
 use crate::mutation::{Mutation, is_on};
 
-/// The longest that an active operator may act after it last renewed.
+/// The maximum time for which an active operator may act after its last renewal.
 const LONGEST: Duration = Duration::from_secs(15);
 
-/// The shortest: the API has whole seconds.
+/// The minimum duration of the `Lease`, because the Kubernetes API stores whole seconds.
 const SHORTEST: Duration = Duration::from_secs(1);
 
 /// An operator's role in its member.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Role {
-    /// It acts on the cluster, or is the only one.
+    /// The operator acts on the cluster. A member's only operator has this role.
     #[default]
     Active,
-    /// It is ready to.
+    /// The operator is ready to take over from the active operator.
     Standby,
 }
 
@@ -39,7 +37,7 @@ pub fn valid_for(lease: Duration) -> Duration {
         .clamp(SHORTEST, LONGEST)
 }
 
-/// How often it renews, and how often a standby looks.
+/// Returns the interval at which the active operator renews the `Lease` and a standby reads it.
 #[must_use]
 pub fn renew_every(valid_for: Duration) -> Duration {
     valid_for / 4
@@ -48,20 +46,20 @@ pub fn renew_every(valid_for: Duration) -> Duration {
 /// The content of the `Lease` object.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Record {
-    /// The active operator; empty if it gave up the lease.
+    /// The name of the active operator; empty if that operator released the `Lease`.
     pub holder: String,
-    /// For how long it may act after it last renewed.
+    /// How long the holder may act after its last renewal.
     pub valid_for: Duration,
-    /// When it renewed, by its own clock: only that this changes means something.
+    /// The time of the last renewal, on the holder's clock. Other operators only check whether the value changes.
     pub renewed: String,
 }
 
 /// An operator's next action on the `Lease` object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// It writes itself into it, and acts if that succeeds.
+    /// The operator writes its name into the `Lease`, and becomes active if the write succeeds.
     Take,
-    /// It writes itself into it, and does not act yet: the operator before it still may.
+    /// The operator writes its name into the `Lease`, but does not act yet, because the previous holder may still be acting.
     Claim,
     /// Another operator acts.
     Wait,
@@ -73,14 +71,14 @@ pub struct Candidate {
     name: String,
     /// Another operator's last record, and when it last changed.
     seen: Option<(Record, Duration)>,
-    /// When the federation began to hear this operator and not the active operator.
+    /// The time since which the federation has received heartbeats from this operator but not from the active operator.
     alone_since: Option<Duration>,
-    /// Until when the operator may act from which this one claimed the lease.
+    /// The time until which the previous holder may act, after this operator has claimed the `Lease`.
     claimed: Option<Duration>,
 }
 
 impl Candidate {
-    /// An operator that has not read the `Lease` yet. Its name is unique in its member, and survives a restart.
+    /// Creates the view of an operator that has not read the `Lease` yet. `name` is unique in the member, and survives a restart.
     #[must_use]
     pub fn new(name: String) -> Self {
         Self {
@@ -91,8 +89,7 @@ impl Candidate {
         }
     }
 
-    /// Handles the object as read at `now`; `None` if there is none. `is_alone`: the federation hears this operator and not the active
-    /// operator, which therefore gets no slices.
+    /// Decides the next step from the `Lease` as read at `now`. `record` is `None` if the object does not exist. `is_alone` means that the federation receives heartbeats from this operator but not from the active operator, which therefore gets no slices.
     pub fn look(&mut self, record: Option<Record>, is_alone: bool, now: Duration) -> Step {
         let Some(record) = record.filter(|it| !it.holder.is_empty() && it.holder != self.name)
         else {
@@ -116,7 +113,7 @@ impl Candidate {
             self.alone_since = None;
             return Step::Wait;
         }
-        // An operator that has ended renews no more, and is replaced before this.
+        // An active operator that has exited stops renewing, so the check above replaces it before this wait ends.
         let since = *self.alone_since.get_or_insert(now);
         if now.saturating_sub(since) < valid_for * 2 {
             return Step::Wait;
@@ -125,7 +122,7 @@ impl Candidate {
         Step::Claim
     }
 
-    /// The object could not be read. The active operator could not renew either, so the time until here does not count.
+    /// Records a failed read of the `Lease`. The active operator could not renew it either, so the wait for its expiry starts again.
     pub fn failed(&mut self) {
         self.seen = None;
     }

@@ -1,14 +1,13 @@
-//! When a voter stands for election: when its leader is silent for longer than it lately was.
+//! The election timeout: a voter starts an election when its leader has been silent for longer than it recently was.
 //!
 //! ```text
 //!  leader heard ── patience ──► the next in line stands ── TURN ──► the one after it ── TURN ──► …
 //!                                    └─ granted by a majority: it leads ─► heard
 //! ```
 //!
-//! The election timeout adapts to each voter's view of its leader. So a quiet network loses no time, and neither a long path nor a busy
-//! machine deposes a leader. Only the interval between messages counts, not their latency.
+//! The timeout adapts to the silences that each voter observes. So a stable network gets a fast election, and neither a long network path nor a busy machine deposes a leader. Only the interval between messages counts, not their latency.
 //!
-//! Absent: eligibility and the refusal of votes, which belong to the consensus engine.
+//! The consensus engine, not this module, decides which voters are eligible and when a vote is refused.
 
 use std::{collections::BTreeSet, ops::Bound, time::Duration};
 
@@ -26,26 +25,22 @@ pub const HEARTBEAT: Duration = Duration::from_millis(250);
 /// How long a voter that heard its leader votes for no other candidate: three heartbeats.
 pub const LEADER_LEASE: Duration = Duration::from_millis(750);
 
-/// For how long a leader acknowledges the heartbeats of members after it last heard a majority, and how much longer than a lease a new
-/// leader waits before it declares a member lost.
+/// How long a leader keeps acknowledging members' heartbeats after it last heard from a majority. Also the time that a new leader waits in addition to a lease before it declares a member lost.
 ///
-/// These two must be one number. A leader that is cut off may grant leases for so long after a majority last heard it. Another one may have
-/// been elected right after that, because a voter that was restarted has forgotten [`LEADER_LEASE`]. It waits as much longer, so it ends no
-/// lease that a member may still hold.
+/// Both times must be equal. A leader that is cut off may grant leases for this long after a majority last heard from it. A new leader may have been elected right after that contact, because a restarted voter has forgotten [`LEADER_LEASE`]. The new leader waits longer by the same time, so it ends no lease that a member may still hold.
 pub const ACKNOWLEDGES_FOR: Duration = Duration::from_secs(1);
 
 /// The longest round trip between voters. The message that a majority last answered may be two round trips old, which must be less than
 /// [`ACKNOWLEDGES_FOR`].
 pub const LONGEST_ROUND_TRIP: Duration = Duration::from_millis(400);
 
-/// How much later than the one before it each voter in line stands. Each first asks whether it would be elected, which takes a round trip, and
-/// then requests votes. The first one's request reaches the second before that sends its own, if half a round trip is shorter than this.
+/// The delay between the elections that two consecutive voters in the line of succession start. A candidate first runs a pre-vote, which takes a round trip, and then requests votes. If half a round trip is shorter than this delay, the first candidate's request reaches the second candidate before the second sends its own request.
 pub const TURN: Duration = Duration::from_millis(250);
 
-/// The longest patience: a leader that is often silent for longer is of no use.
+/// The maximum election timeout. A leader that is often silent for longer is of no use.
 pub const MOST_PATIENCE: Duration = Duration::from_secs(3);
 
-/// For how long a silence counts at least, and at most twice as long.
+/// A silence affects the election timeout for at least this long, and for at most twice as long.
 const REMEMBERED: Duration = Duration::from_mins(1);
 
 /// A voter's record of its leader's silences. All times are on the voter's monotonic clock.
@@ -54,16 +49,16 @@ pub struct Silence {
     heard: Duration,
     /// The term of the leader that was heard last.
     term: u64,
-    /// The longest silences since `counted` and in the time before.
+    /// The longest silence in the window that began at `counted`, and the longest silence in the previous window.
     longest: [Duration; 2],
     counted: Duration,
-    /// When this voter last stood for election, if it has heard no leader since.
+    /// When this voter last started an election, if it has heard from no leader since.
     stood: Option<Duration>,
     last_heard: Option<Duration>,
 }
 
 impl Silence {
-    /// Of a voter that begins at `now`.
+    /// Creates the record of a voter that starts at `now`.
     #[must_use]
     pub fn new(now: Duration) -> Self {
         Self {
@@ -82,7 +77,7 @@ impl Silence {
         self.last_heard
     }
 
-    /// The leader of `term` was heard. Silence before its term does not count.
+    /// Records a message from the leader of `term`. Silence before that term does not count.
     pub fn heard(&mut self, now: Duration, term: u64) {
         if std::mem::replace(&mut self.term, term) != term {
             self.begin(now);
@@ -96,13 +91,13 @@ impl Silence {
         self.begin(now);
     }
 
-    /// Starts to wait for a new leader: this voter led until now, or has just voted. Earlier silence does not count.
+    /// Restarts the election timer, because this voter was the leader until now or has just voted. Earlier silence does not count.
     pub fn begin(&mut self, now: Duration) {
         self.heard = self.heard.max(now);
         self.stood = None;
     }
 
-    /// How long the leader may be silent: twice as long as it lately was, in whole heartbeats, so that it seldom changes.
+    /// Returns the election timeout: twice the leader's longest recent silence, rounded up to whole heartbeats so that it seldom changes.
     #[must_use]
     pub fn patience(&self) -> Duration {
         let longest = self.longest[0].max(self.longest[1]) * 2;
@@ -113,7 +108,7 @@ impl Silence {
             .clamp(LEADER_LEASE, MOST_PATIENCE)
     }
 
-    /// When a voter in this place stands for election, if no leader is heard until then.
+    /// Returns when the voter at `place` in the line of succession starts an election, if it hears from no leader until then.
     #[must_use]
     pub fn stands_at(&self, place: u32) -> Duration {
         let since = self
@@ -122,20 +117,19 @@ impl Silence {
         since + TURN * place
     }
 
-    /// The voter stands for election. Returns whether it does for the first time since it heard a leader.
+    /// Records that the voter starts an election. Returns whether this is its first attempt since it last heard from a leader.
     pub fn stand(&mut self, now: Duration) -> bool {
         self.stood.replace(now).is_none()
     }
 
-    /// The voter's process was paused until `now`. It gets one turn to read the messages that arrived meanwhile.
+    /// Records that the voter's process was paused until `now`. The voter gets one [`TURN`] to read the messages that arrived meanwhile.
     pub fn oversleep(&mut self, now: Duration) {
         self.stood = None;
         self.heard = self.heard.max((now + TURN).saturating_sub(self.patience()));
     }
 }
 
-/// The place of `own` in the line of successors of `leader`: the next higher node first, and last the leader itself, which may have
-/// restarted. `None` if `own` has no vote.
+/// Returns the position of `own` in the line of succession after `leader`. The next higher node id is first, and the leader itself, which may have restarted, is last. Returns `None` if `own` is not a voter.
 #[must_use]
 pub fn place(voters: &BTreeSet<NodeId>, leader: Option<NodeId>, own: NodeId) -> Option<u32> {
     let after = leader.map_or(Bound::Unbounded, Bound::Excluded);
@@ -153,7 +147,7 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// A voter that hears its leader at these pauses for as long.
+    /// Returns a voter that has heard from its leader at the intervals `pauses`, repeated up to `until`, and the time of the last message.
     fn hearing(pauses: &[u64], until: u64) -> (Silence, u64) {
         let (mut silence, mut at) = (Silence::new(ms(0)), 0);
         for pause in pauses.iter().cycle() {

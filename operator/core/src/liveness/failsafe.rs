@@ -1,7 +1,6 @@
-//! How long a host may run a `Single`, by its lease, its [`Terms`] and the promises of its successors (docs/adr/0059).
+//! Computes how long a host may run a `Single`, from its lease, its [`Terms`] and the promises of its successors: the members that may start the workload in its place (docs/adr/0059).
 //!
-//! A promise says: "I start no copy in your place until you have had the time to stop." It only ever prolongs a permit that still runs.
-//! No successor can have started during that permit, so a member needs no knowledge of the ledger to promise safely.
+//! A promise is a successor's signed statement that it starts no copy of the workload until the host has had the time to stop. A promise only extends a permit to run that has not expired yet. No successor can have started during that permit, so a member can promise safely without knowing the ledger.
 //!
 //! All times are on one monotonic clock.
 
@@ -14,18 +13,18 @@ use crate::{
     tenure::Terms,
 };
 
-/// The longest promise, whatever the lease. It counts from the challenge.
+/// The duration of a promise, independent of the lease. It counts from the time at which the host made the challenge.
 pub const PROMISE: Duration = Duration::from_secs(5);
 
-/// A message between two members that no leader answers.
+/// A request for a promise, or its answer. Two members exchange these messages while no leader answers them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Letter {
-    /// The recipient on the way to a mailbox, and the sender on the way from it.
+    /// The other member's key: the recipient's in a letter that is sent to a mailbox, and the sender's in a letter that is received from a mailbox.
     pub peer: PublicKey,
-    /// Unpredictable, and chosen by the host.
+    /// An unpredictable nonce that the host chooses.
     pub challenge: Digest,
-    /// `None` asks for the promise.
+    /// The successor's signature; `None` in a request.
     pub promise: Option<Signature>,
 }
 
@@ -40,7 +39,7 @@ impl Letter {
         }
     }
 
-    /// The promise that answers this challenge of `host`.
+    /// Returns the answer to this request from `host`: the same letter with a promise signed by `key`.
     #[must_use]
     pub fn answer(&self, key: &PrivateKey, federation: &FederationId, host: &MemberName) -> Self {
         Self {
@@ -49,7 +48,7 @@ impl Letter {
         }
     }
 
-    /// Whether its sender has signed it as a promise to `host`.
+    /// Whether the sender has signed this letter as a promise to `host`.
     #[must_use]
     pub fn is_promise_to(&self, federation: &FederationId, host: &MemberName) -> bool {
         self.promise.as_ref().is_some_and(|signature| {
@@ -69,7 +68,7 @@ impl Letter {
     }
 }
 
-/// A time for which the promises of one member have held without a gap.
+/// An interval that the promises of one member cover without a gap.
 #[derive(Debug, Clone, Copy)]
 struct Span {
     since: Duration,
@@ -81,7 +80,7 @@ struct Span {
 pub struct Promises(BTreeMap<MemberName, Span>);
 
 impl Promises {
-    /// `member` has answered the challenge that was made at `asked`.
+    /// Records a promise of `member`, in answer to the challenge that the host made at `asked`.
     pub fn heard(&mut self, member: &MemberName, asked: Duration, now: Duration) {
         let new = Span {
             since: now,
@@ -95,7 +94,7 @@ impl Promises {
         }
     }
 
-    /// Until when a host with these terms may run; [`Duration::MAX`] if it needs no lease.
+    /// Returns the time until which a host with `terms` may run the workload, or [`Duration::MAX`] if the host needs no lease.
     #[must_use]
     pub fn permit(&self, terms: &Terms, lease_ends: Option<Duration>) -> Duration {
         let Some(patience) = terms.patience.limit() else {
@@ -118,7 +117,7 @@ mod tests {
     use super::*;
     use crate::tenure::Patience;
 
-    /// The end of the permit of a host whose lease ends at second 5. Each promise arrives a second after its challenge.
+    /// Returns the end of the permit, in seconds, of a host whose lease ends at second 5. Each promise arrives a second after its challenge.
     fn permit(patience: Patience, successors: &[&str], challenges: &[(&str, u64)]) -> u64 {
         let (mut promises, at) = (Promises::default(), Duration::from_secs);
         for (member, asked) in challenges {

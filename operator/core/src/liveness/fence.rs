@@ -1,12 +1,11 @@
-//! The fence of a pod: a process beside the application, which stops it when another member may start the workload.
+//! The fence of a pod: a sidecar process that stops the application when another member may start the workload.
 //!
 //! ```text
 //!  pod: fence ── may this workload run here? ──► an operator of this member: yes, for 4.2 s more   (Pass, signed)
 //!         └─ no such answer until then: freezes the processes of the pod until there is one        (Fence)
 //! ```
 //!
-//! It needs neither the API server nor the kubelet, and also holds when all operators of the member are gone: a pass ends unless it is
-//! renewed. Time counts from the request, on the clock of the pod's node. An [`Extension`] adds the time beyond the lease.
+//! The fence needs neither the API server nor the kubelet. It also works when all operators of the member are gone, because a pass expires unless it is renewed. A pass counts from the fence's request, on the clock of the pod's node. An [`Extension`] adds the time for which the workload may run beyond the lease.
 
 use std::time::Duration;
 
@@ -14,11 +13,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{Epoch, PrivateKey, PublicKey, Signature, WorkloadKey};
 
-/// The prefix of the signed bytes, so that no other signature of a member passes for a pass.
+/// The prefix of the signed bytes, so that no other signature of a member is valid as a pass.
 const DOMAIN: &[u8] = b"hanse-fence-v1\0";
 
-/// How long a pod may run before its fence's first answer. Its processes run already only if the fence was started again. It is part of
-/// the time that a host has for the calls that stop a `Single`.
+/// How long a pod may run before its fence gets the first answer. The pod's processes are already running only if the fence was restarted. This time is part of the time that a host has for the API calls that stop a `Single`.
 pub const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
 /// How long a pod stays frozen before it is killed. Its clients have given up by then, and a new sandbox frees its memory.
@@ -27,9 +25,9 @@ pub const FROZEN_FOR: Duration = Duration::from_mins(1);
 /// A fence's request to an operator of its member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {
-    /// The workload whose pod it is in.
+    /// The workload of the fence's pod.
     pub workload: WorkloadKey,
-    /// Unpredictable and used once: an earlier answer is none to this question.
+    /// An unpredictable value that is used once, so that an earlier answer cannot be replayed.
     pub nonce: String,
 }
 
@@ -37,14 +35,14 @@ pub struct Question {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Pass {
-    /// For how long, in milliseconds.
+    /// How long the workload may run, in milliseconds.
     pub left_ms: u64,
-    /// By the member's key, of the question and the time.
+    /// The member's signature over the question and `left_ms`.
     pub signature: Signature,
 }
 
 impl Pass {
-    /// An answer to `question` by the member with `key`, whose lease holds for `left`.
+    /// Signs a pass that answers `question`. `key` is the member's key, and `left` is the remaining time of its lease.
     #[must_use]
     pub fn sign(key: &PrivateKey, question: &Question, left: Duration) -> Self {
         let left_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
@@ -54,7 +52,7 @@ impl Pass {
         }
     }
 
-    /// For how long the workload may run; `None` if the member with `key` did not answer this to `question`.
+    /// Returns how long the workload may run, or `None` unless `key` signed this pass as the answer to `question`.
     #[must_use]
     pub fn left(&self, key: &PublicKey, question: &Question) -> Option<Duration> {
         let message = signed(question, self.left_ms);
@@ -67,12 +65,12 @@ fn signed(question: &Question, left_ms: u64) -> Vec<u8> {
     let Question { workload, nonce } = question;
     let mut message = DOMAIN.to_vec();
     message.extend(left_ms.to_be_bytes());
-    // Neither contains a line feed.
+    // Neither the workload key nor the nonce contains a line feed.
     message.extend(format!("{workload}\n{nonce}").into_bytes());
     message
 }
 
-/// The time for which a workload may run by the terms of one epoch. Unlike a pass it can be taken back: a later epoch replaces it.
+/// The time for which a workload may run under the terms of one epoch. Unlike a pass, an extension can be revoked: an extension of a later epoch replaces it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -84,7 +82,7 @@ pub struct Extension {
 }
 
 impl Extension {
-    /// An answer to `question` by the member with `key`. `left` is `None` if the workload has moved.
+    /// Signs an extension that answers `question` with the member's `key`. `left` is `None` if the workload has moved.
     #[must_use]
     pub fn sign(
         key: &PrivateKey,
@@ -100,7 +98,7 @@ impl Extension {
         }
     }
 
-    /// Whether the member with `key` answered this to `question`.
+    /// Whether `key` signed this extension as the answer to `question`.
     #[must_use]
     pub fn answers(&self, key: &PublicKey, question: &Question) -> bool {
         key.verifies(
@@ -124,20 +122,20 @@ impl Extension {
 /// The fence's action on the processes of its pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Duty {
-    /// They run.
+    /// Let the processes run.
     Run,
-    /// They are asked to end.
+    /// Ask the processes to terminate.
     Terminate,
-    /// They are ended.
+    /// Kill the processes.
     Kill,
 }
 
 /// The state of a fence. All times are on one monotonic clock.
 #[derive(Debug)]
 pub struct Fence {
-    /// How long the processes may take to end after they were asked to.
+    /// How long the processes may take to exit after they were asked to terminate.
     grace: Duration,
-    /// Until when they may run.
+    /// The end of the longest pass so far.
     ends: Duration,
     had_pass: bool,
     /// The newest epoch of an extension.
@@ -147,7 +145,7 @@ pub struct Fence {
 }
 
 impl Fence {
-    /// A fence that starts at `now` and knows of no lease.
+    /// Creates a fence that starts at `now` and has no pass yet.
     #[must_use]
     pub fn new(grace: Duration, now: Duration) -> Self {
         Self {
@@ -159,13 +157,13 @@ impl Fence {
         }
     }
 
-    /// A question that was asked at `asked` was answered: the processes may run for `left`.
+    /// Records a pass for the question that was sent at `asked`: the processes may run for `left` from then.
     pub fn heard(&mut self, asked: Duration, left: Duration) {
         self.ends = self.ends.max(asked + left);
         self.had_pass = true;
     }
 
-    /// The answer to the question of `asked` had this extension. An operator that is cut off may still know an earlier epoch.
+    /// Records the extension in the answer to the question that was sent at `asked`. An extension of an earlier epoch is ignored: an operator that is cut off may still send it.
     pub fn extend(&mut self, asked: Duration, extension: &Extension) {
         let until = extension
             .left_ms
@@ -177,13 +175,13 @@ impl Fence {
         }
     }
 
-    /// The newest epoch that it has heard of.
+    /// Returns the newest epoch of any extension that the fence has received.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
         self.epoch
     }
 
-    /// Whether the processes wait frozen for the next pass, in place of the [`duty`](Self::duty).
+    /// Whether the fence freezes the processes until the next pass, instead of carrying out the [`duty`](Self::duty).
     #[must_use]
     pub fn is_in_doubt(&self, now: Duration) -> bool {
         let overdue = now.checked_sub(self.ends());
@@ -280,7 +278,7 @@ mod tests {
         let mut fence = Fence::new(seconds(30), seconds(0));
         assert_eq!(fence.duty(seconds(0)), Duty::Terminate);
         fence.heard(seconds(10), seconds(5));
-        // An older answer that arrives later shortens nothing.
+        // An older answer that arrives later does not shorten the pass.
         fence.heard(seconds(9), seconds(5));
         let duties = [14, 15, 44, 45].map(|at| fence.duty(seconds(at)));
         assert_eq!(

@@ -12,8 +12,7 @@
 //! heartbeat and the leader from receiving it, and the leader acknowledges only heartbeats that extended the deadline. [`fence_after`]
 //! allows for clock drift.
 //!
-//! The shape is that of etcd's lessor (server/lease/lessor.go): renewals are soft state of the leader, grants and
-//! expiries go through the log, and a new leader starts all deadlines afresh.
+//! The design follows etcd's lessor (server/lease/lessor.go): renewals are soft state of the leader, grants and expiries go through the log, and a new leader resets all deadlines.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -42,28 +41,22 @@ mod tests;
 
 pub use own::OwnLease;
 
-/// The largest difference in rate between two members' clocks that the promise for `Single` workloads covers, in parts
-/// per thousand. Quartz clocks stay within 0.1 and NTP slews by at most 0.5; a hundred leaves room for virtual machines whose
-/// hypervisor holds them up.
+/// The largest difference in rate between two members' clocks that the guarantee for `Single` workloads tolerates, in parts per thousand. Quartz clocks stay within 0.1 and NTP slews by at most 0.5; 100 leaves room for virtual machines that their hypervisor pauses.
 pub const CLOCK_RATE_TOLERANCE_PER_MILLE: u32 = 100;
 
-/// How long a host may take to ask for the end of a `Single` workload's pods once its lease is over: one call to its API server
-/// that gets no answer, the pause after it, and one that does.
+/// The time that a host may take, after its lease has expired, to request the termination of a `Single` workload's pods: one API call that times out, the delay before the retry, and one API call that succeeds.
 pub const STOP_CALLS: Duration = Duration::from_secs(5);
 
-/// The most leases that expire in one command, so that its entry does not delay the next.
+/// The maximum number of leases that expire in one command, so that its log entry does not delay the next entry.
 pub const MAX_DUE: usize = 1_000;
 
-/// How long after a lease was taken away a member that keeps the rules has certainly stopped its `Single` workloads, if their
-/// pods end within `grace`: `(lease + calls + grace) × (1 + ρ) / (1 − ρ)`, with ρ the tolerated error of a clock's rate
-/// (DESIGN, section 7). The sum is measured in the member's cluster from sending a heartbeat on, and here on the leader's
-/// clock.
+/// Returns the time from the revocation of a lease until a well-behaved member has certainly stopped its `Single` workloads, if their pods terminate within `grace`: `(lease + calls + grace) × (1 + ρ) / (1 − ρ)`, where ρ is the tolerated error of a clock's rate (DESIGN, section 7). The member measures the sum on its own clock from sending a heartbeat; the result is on the leader's clock.
 #[must_use]
 pub fn fence_after_revocation(lease: Duration, grace: Duration) -> Duration {
     on_the_slowest_clock(lease + STOP_CALLS + grace)
 }
 
-/// The wait after a lease that expired. The leader has already waited one lease.
+/// Returns the time from the expiry of a lease until the member has certainly stopped its `Single` workloads. The leader has already waited one lease by then.
 #[must_use]
 pub fn fence_after_loss(lease: Duration, grace: Duration) -> Duration {
     if is_on(Mutation::WaitForFence) {
@@ -72,14 +65,13 @@ pub fn fence_after_loss(lease: Duration, grace: Duration) -> Duration {
     fence_after_revocation(lease, grace).saturating_sub(lease)
 }
 
-/// The wait after a loss for a workload with a hard stop. Its fence needs no API server, but may have restarted just before the lease
-/// ended.
+/// Returns the time from the expiry of a lease until a workload with a hard stop has certainly stopped. The workload's fence needs no API server, but may have restarted just before the lease expired.
 #[must_use]
 pub fn hard_stop_after_loss(lease: Duration) -> Duration {
     on_the_slowest_clock(lease + FIRST_ANSWER_WITHIN).saturating_sub(lease)
 }
 
-/// How long after its last lease or promise began a host has certainly stopped a workload. `grace` is `None` for a hard stop.
+/// Returns the time from the start of a host's last lease or promise until the host has certainly stopped a workload. `grace` is `None` for a hard stop.
 #[must_use]
 pub fn stopped_after(lease: Duration, grace: Option<u32>) -> Duration {
     match grace {
@@ -88,47 +80,47 @@ pub fn stopped_after(lease: Duration, grace: Option<u32>) -> Duration {
     }
 }
 
-/// How long `time` may take on this clock when it is measured on one that is as slow as tolerated, and this one as fast.
+/// Converts `time` on another member's clock to the local clock, for the worst case: the other clock is as slow as tolerated, and the local clock is as fast as tolerated.
 pub(crate) fn on_the_slowest_clock(time: Duration) -> Duration {
     time * (1_000 + CLOCK_RATE_TOLERANCE_PER_MILLE) / (1_000 - CLOCK_RATE_TOLERANCE_PER_MILLE)
 }
 
-/// The leader's table of deadlines. Empty and inert while this node does not lead.
+/// The leader's table of lease deadlines. It is empty and inactive while this voter is not the leader.
 #[derive(Debug, Default)]
 pub struct Lessor {
-    /// The timings in each acknowledgement.
+    /// The timings that the leader sends with each acknowledgement.
     timings: Timings,
     /// The longest lease that may still be running somewhere.
     longest: Duration,
-    /// The entry that set the current timings, and when this leader began to grant only leases of that length.
+    /// The log entry that set the current timings, and the time since which this leader has granted only leases of that length.
     granted_since: (Epoch, Duration),
-    /// The members at the last look.
+    /// The ledger's members at the last call of `sync`.
     seen: OrdMap<MemberName, Member>,
     held: BTreeMap<MemberName, Deadline>,
     /// When the leader's process was last known to run.
     awake: Duration,
-    /// Members out of reach whose `Single` workloads may still be running, and until when.
+    /// The lost or revoked members whose `Single` workloads may still be running, with the time at which those workloads have certainly stopped.
     unfenced: BTreeMap<MemberName, (Epoch, Duration)>,
     /// The lost members whose workloads with a hard stop may still run.
     not_hard_stopped: BTreeMap<MemberName, (Epoch, Duration)>,
-    /// The lost members that may run workloads on.
+    /// The lost members that may keep running workloads during their patience (`failover.after`).
     patient: BTreeMap<MemberName, patience::Wait>,
-    /// Members heard from although their lease is lost.
+    /// The members that sent a heartbeat although their lease has expired.
     returned: BTreeSet<(MemberName, Epoch)>,
-    /// The members that may be well and have not been heard in this term, and until when that matters.
+    /// The possibly healthy members that have sent no heartbeat in this term, and the time until which the leader waits for them.
     unheard: (BTreeSet<MemberName>, Duration),
-    /// When each voter last relayed a heartbeat, which may be that of its own member.
+    /// When each voter last relayed a heartbeat, including the heartbeats of its own member.
     relays: BTreeMap<MemberName, Duration>,
 }
 
-/// The member that led before a term.
+/// The member that was the leader before the current term.
 #[derive(Debug, Clone, Copy)]
 pub struct Predecessor<'a> {
-    /// Its name.
+    /// The member's name.
     pub name: &'a MemberName,
-    /// Whether another operator of it stands by.
+    /// Whether the member has a standby operator.
     pub has_standby: bool,
-    /// When the new leader last heard it lead.
+    /// When the new leader last received a message from the previous leader.
     pub heard: Option<Duration>,
 }
 
@@ -137,12 +129,11 @@ struct Deadline {
     epoch: Epoch,
     ends: Duration,
     pulse: Pulse,
-    /// Whether the member was heard in this term.
+    /// Whether the member has sent a heartbeat in this term.
     heard: bool,
-    /// When it was last heard as the leader before.
+    /// If the member was the previous leader, the time of its last message as leader.
     led_until: Option<Duration>,
-    /// Set once the end was reported: from then on no heartbeat counts, because the entry that takes the lease may be
-    /// on its way through the log.
+    /// Set once `Lessor::due` has reported the expiry. Later heartbeats are ignored, because the log entry that ends the lease may already have been proposed.
     due: bool,
     /// The other member whose voter relayed the last heartbeat.
     relay: Option<MemberName>,
@@ -157,10 +148,7 @@ impl Deadline {
 }
 
 impl Lessor {
-    /// Starts a term after `predecessor`, if the last leader is known. Every member gets a whole lease plus [`ACKNOWLEDGES_FOR`], the time
-    /// for which the last leader may have granted leases after this election. The lease is the longest that this federation ever had,
-    /// because the last leader may have granted it. The predecessor is suspected from the start: it was silent for an election timeout. So
-    /// are members that an earlier leader suspected, until they are heard.
+    /// Starts a term as leader. `predecessor` is the previous leader, if known. Every member gets a full lease plus [`ACKNOWLEDGES_FOR`], the time for which the previous leader may have granted leases after this election. The lease is the longest that this federation ever had, because the previous leader may have granted that length. The predecessor is suspected from the start, because it was silent for an election timeout. Members that an earlier leader suspected also stay suspected until their heartbeats arrive.
     pub fn lead(&mut self, now: Duration, state: &State, predecessor: Option<Predecessor<'_>>) {
         *self = Self {
             granted_since: (state.timings_since, now),
@@ -181,7 +169,7 @@ impl Lessor {
                 self.unheard.0.remove(name);
             }
         }
-        // Of one with a standby only one operator was silent. The other is waited for, as the other members are.
+        // If the predecessor has a standby, only one of its operators was silent. The leader waits for the standby as it waits for the other members.
         let led = predecessor.filter(|it| it.has_standby).map(|it| it.name);
         if let Some(deadline) = led.and_then(|name| self.held.get_mut(name)) {
             deadline.pulse.suspect_until_heard(now);
@@ -193,12 +181,12 @@ impl Lessor {
         }
     }
 
-    /// Ends a term: its deadlines mean nothing for the next.
+    /// Ends this voter's term as leader and discards all deadlines, which are not valid in a later term.
     pub fn follow(&mut self) {
         *self = Self::default();
     }
 
-    /// Applies the leases that the ledger granted, renewed, ended or revoked since the last call. Costs only the changes.
+    /// Applies the leases that the ledger granted, renewed, ended or revoked since the last call. The cost is proportional to the number of changes.
     pub fn sync(&mut self, now: Duration, state: &State) {
         self.timings = state.timings;
         self.longest = state.longest_lease();
@@ -274,8 +262,7 @@ impl Lessor {
         self.not_hard_stopped.insert(name.clone(), deadline);
     }
 
-    /// A heartbeat of `member`, whose lease in the ledger is `lease`, arrived. Returns the timings to acknowledge it with:
-    /// only if it extended one that is not about to be ended. Each operator of a member holds the lease of all.
+    /// Records a heartbeat of `member`, whose lease in the ledger is `lease`. Returns the timings for the acknowledgement, or `None` unless the heartbeat extended a lease that is not yet reported as expired. A heartbeat from any operator of a member renews the member's lease.
     pub fn heard(
         &mut self,
         member: &MemberName,
@@ -306,7 +293,7 @@ impl Lessor {
         }
     }
 
-    /// The heartbeat of `member` that was just [`heard`](Self::heard) came through the voter of `relay`.
+    /// Records that the voter of the member `relay` relayed the heartbeat of `member` that was just passed to [`heard`](Self::heard).
     pub fn relayed(&mut self, member: &MemberName, relay: &MemberName, now: Duration) {
         self.relays.insert(relay.clone(), now);
         if let Some(deadline) = self.held.get_mut(member).filter(|_| member != relay) {
@@ -314,7 +301,7 @@ impl Lessor {
         }
     }
 
-    /// When a member that holds its lease was last heard: in this term, or as the leader of the one before. `None` if it was not.
+    /// Returns when the leader last heard from a member that holds a lease: by a heartbeat in this term, or else as the previous leader. Returns `None` if neither happened.
     #[must_use]
     pub fn last_heard(&self, member: &MemberName) -> Option<Duration> {
         let deadline = self.held.get(member)?;
@@ -322,12 +309,11 @@ impl Lessor {
         heard.or(deadline.led_until)
     }
 
-    /// To be called every [`Timings::look_every`], by a task that does nothing else. If that is late, the leader's process stood
-    /// still and received no heartbeats, and every deadline moves by as much.
+    /// Detects pauses of the leader's process. A dedicated task must call this method every [`Timings::look_every`]. A late call means that the process was paused and received no heartbeats, so every deadline moves by the delay.
     pub fn awake(&mut self, now: Duration) {
         let lateness = now.saturating_sub(self.awake + self.timings.look_every());
         self.awake = now;
-        // Less is how late any timer is.
+        // A shorter delay is normal timer jitter.
         if lateness > self.timings.look_every() {
             for deadline in self.held.values_mut() {
                 deadline.ends += lateness;
@@ -336,9 +322,9 @@ impl Lessor {
         }
     }
 
-    /// The members that hold a lease and have been silent for longer than they usually are.
+    /// Returns the members that hold a lease and have been silent for longer than usual.
     pub fn silent(&mut self, now: Duration) -> BTreeSet<MemberName> {
-        // After a standstill this may be asked before that task runs again.
+        // After a pause of the process, this method may run before the task that calls `awake`.
         self.awake(now);
         let timings = self.timings;
         let silent = self.held.iter_mut().filter_map(|(name, deadline)| {
@@ -370,7 +356,7 @@ impl Lessor {
         self.held.len()
     }
 
-    /// When a lease ends or a member becomes suspect next, after `now` and if no more heartbeats arrive.
+    /// Returns the next time after `now` at which a lease expires or a member becomes suspected, if no more heartbeats arrive.
     #[must_use]
     pub fn next_look(&self, now: Duration) -> Option<Duration> {
         let times = self
@@ -380,16 +366,15 @@ impl Lessor {
         times.filter(|at| *at > now).min()
     }
 
-    /// Whether a lease is over.
+    /// Whether any lease has expired.
     pub fn is_due(&mut self, now: Duration) -> bool {
-        // After a standstill this may be asked before that task runs again.
+        // After a pause of the process, this method may run before the task that calls `awake`.
         self.awake(now);
         let mut held = self.held.values();
         held.any(|deadline| deadline.ends <= now)
     }
 
-    /// The leases that are over, at most [`MAX_DUE`]. From here on a heartbeat no longer saves them. A leader that cannot
-    /// get them taken leads anew, with [`Lessor::lead`].
+    /// Returns the expired leases, at most [`MAX_DUE`]. Heartbeats no longer renew these leases. A leader that fails to commit their expiry must reset its deadlines with [`Lessor::lead`].
     pub fn due(&mut self, now: Duration) -> BTreeSet<(MemberName, Epoch)> {
         let over = self
             .held
@@ -403,8 +388,7 @@ impl Lessor {
         .collect()
     }
 
-    /// The entry that set the timings, once no lease granted before it can be running any more and the ledger does not have
-    /// that yet: the longest lease has passed since this leader grants no other, on clocks that differ as much as tolerated.
+    /// Returns the log entry that set the current timings, once all longer leases from before that entry have expired and the ledger has not recorded that fact yet. They have expired when this leader has granted only the current length for the duration of the longest lease, allowing for the tolerated clock drift.
     #[must_use]
     pub fn settled(&self, now: Duration) -> Option<Epoch> {
         let (since, at) = self.granted_since;
@@ -412,12 +396,12 @@ impl Lessor {
         (self.longest > self.timings.lease() && now >= over).then_some(since)
     }
 
-    /// The lost members heard from since the last call.
+    /// Returns the lost members that have sent a heartbeat since the last call.
     pub fn take_returned(&mut self) -> BTreeSet<(MemberName, Epoch)> {
         mem::take(&mut self.returned)
     }
 
-    /// The members of which it is now certain, without their confirmation, that they have stopped their `Single` workloads.
+    /// Returns the members that have certainly stopped their `Single` workloads by now, even without their confirmation.
     #[must_use]
     pub fn fence_due(&self, now: Duration) -> BTreeSet<(MemberName, Epoch)> {
         overdue(&self.unfenced, now)

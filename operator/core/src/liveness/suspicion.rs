@@ -5,38 +5,34 @@
 //!                                             └─────── its lease ends ──► lost (lease)
 //! ```
 //!
-//! Suspicion is soft state: it exists only in the leader's memory and takes nothing from a member. A false suspicion costs some surge
-//! replicas for seconds, so it may come early.
+//! Suspicion is soft state: it exists only in the leader's memory and removes no workload from a member. A false suspicion only costs some surge replicas for a few seconds, so the timeout can be short.
 //!
-//! The time follows each member's own regularity, as a retransmission timeout follows a connection's (RFC 6298: the
-//! mean deviation, smoothed by 1/4, counts fourfold). Only the interval between heartbeats counts, so that a constant delay of
-//! the network, however long, is no reason for suspicion. A member that was wrongly suspected has been irregular, and
-//! is suspected later the next time.
+//! The timeout adapts to the jitter of each member's heartbeats, like TCP's retransmission timeout (RFC 6298: the mean deviation, smoothed by 1/4, counts fourfold). Only the interval between heartbeats counts, so a constant network delay, however long, causes no suspicion. A false suspicion raises the member's measured jitter, and so its next timeout.
 
 use std::{collections::BTreeSet, time::Duration};
 
 use crate::{active::Role, id::MemberName, timings::Timings};
 
-/// How many heartbeats in a row a member must miss: one that is lost on the way is no reason.
+/// The number of consecutive heartbeats that a member must miss to be suspected. A single lost heartbeat causes no suspicion.
 const MISSED: u32 = 2;
 
-/// How many times the smoothed deviation counts, and by which part a new deviation moves it (RFC 6298).
+/// The weight of the smoothed deviation in the timeout, and the divisor by which a new sample is smoothed (RFC 6298).
 const DEVIATIONS: u32 = 4;
 const SMOOTHED_BY: u32 = 4;
 
-/// The least allowance for jitter, as a fraction of a heartbeat: the delay of a timer on a busy machine.
+/// The minimum allowance for jitter is the heartbeat interval divided by this number. It covers the delay of a timer on a busy machine.
 const LEAST_ALLOWANCE: u32 = 5;
 
-/// For how many heartbeats a member that was suspected must be heard steadily.
+/// The steady period: the number of heartbeat intervals for which a suspected member must send regular heartbeats before the suspicion ends.
 const STEADY_FOR: u32 = 10;
 
-/// A member that is suspected again within this many times that time flaps.
+/// A member is flapping if it is suspected again within this many steady periods.
 const FLAPS_WITHIN: u32 = 10;
 
-/// How often that time doubles for a member that is suspected again and again: from 5 s to 5 min 20 s by default.
+/// The maximum number of times that the steady period doubles for a flapping member: from 5 s to 5 min 20 s by default.
 const MOST_DOUBLINGS: u32 = 6;
 
-/// How regularly one member is heard. All times are on the leader's monotonic clock.
+/// The failure detector for one member, which tracks the regularity of its heartbeats. All times are on the leader's monotonic clock.
 #[derive(Debug)]
 pub(crate) struct Pulse {
     heard: Duration,
@@ -44,27 +40,27 @@ pub(crate) struct Pulse {
     active_heard: Duration,
     /// The smoothed deviation of the heartbeat interval from its target.
     deviation: Duration,
-    /// When the last silence ended that was long enough for suspicion.
+    /// The end of the last silence that was long enough for suspicion.
     steady_since: Duration,
     suspected: bool,
     /// Whether the next heartbeat ends the suspicion.
     until_heard: bool,
     /// When the last suspicion ended.
     cleared: Option<Duration>,
-    /// How often in a row it was suspected with less than ten times the steady time between.
+    /// The number of consecutive suspicions that began less than ten steady periods after the previous suspicion ended.
     doublings: u32,
     /// The extra time to find another voter, while the voter that relayed the last heartbeat may be gone.
     grace: Duration,
 }
 
-/// When a member that is heard regularly becomes suspect, counted from its last heartbeat.
+/// Returns the time from the last heartbeat until a member with regular heartbeats is suspected.
 #[must_use]
 pub fn suspect_after(timings: Timings) -> Duration {
     timings.heartbeat() * MISSED + timings.heartbeat() / LEAST_ALLOWANCE
 }
 
 impl Pulse {
-    /// Of a member that counts as heard at `now`, which may be in the future.
+    /// Creates the detector as if the member had sent a heartbeat at `now`, which may be in the future.
     pub(crate) fn new(now: Duration) -> Self {
         Self {
             heard: now,
@@ -79,13 +75,13 @@ impl Pulse {
         }
     }
 
-    /// The member is suspected whatever was heard of it.
+    /// Marks the member as suspected, regardless of its heartbeats so far.
     pub(crate) fn suspect(&mut self, now: Duration) {
         self.suspected = true;
         self.steady_since = now;
     }
 
-    /// The member is suspected until it is heard.
+    /// Marks the member as suspected until its next heartbeat.
     pub(crate) fn suspect_until_heard(&mut self, now: Duration) {
         self.suspect(now);
         self.until_heard = true;
@@ -95,8 +91,7 @@ impl Pulse {
         self.heard
     }
 
-    /// Grants the grace, unless the relay of the last heartbeat was heard after the next heartbeat was due. `relay_heard` is `None` for a
-    /// member without a relay.
+    /// Gives the member extra time to find another voter, unless the voter that relayed its last heartbeat was heard after the next heartbeat was due. `relay_heard` is `None` for a member without a relay.
     pub(crate) fn allow_for_relay(&mut self, relay_heard: Option<Duration>, timings: Timings) {
         let due = self.heard + timings.heartbeat() + timings.heartbeat() / LEAST_ALLOWANCE;
         self.grace = if relay_heard.is_some_and(|heard| heard < due) {
@@ -112,9 +107,9 @@ impl Pulse {
         }
         self.look(now, timings);
         if role == Role::Active {
-            // Of a member that was given time to attach, the first interval says nothing.
+            // Skip the first interval of a member that was given time to attach: `active_heard` is then still in the future.
             if let Some(mut interval) = now.checked_sub(self.active_heard) {
-                // While the active operator was away, its standby was heard.
+                // The standby sent heartbeats while the active operator was away, so cap the interval.
                 if self.heard > self.active_heard {
                     interval = interval.min(timings.heartbeat() * MISSED);
                 }
@@ -151,19 +146,19 @@ impl Pulse {
         self.heard + heartbeat * MISSED + allowance + self.grace
     }
 
-    /// When to look again, if nothing is heard meanwhile.
+    /// Returns the time of the next check, if no heartbeat arrives before then.
     pub(crate) fn next_look(&self, timings: Timings) -> Duration {
         self.suspect_at(timings)
     }
 
-    /// The leader's process stood still for this long and could hear nothing.
+    /// Moves the times of the last heartbeats forward by `lateness`, during which the leader's process was paused and received no heartbeats.
     pub(crate) fn excuse(&mut self, lateness: Duration) {
         self.heard += lateness;
         self.active_heard += lateness;
     }
 }
 
-/// The silent members, and the subset that a surge covers while the brake allows it.
+/// The silent members, and the subset whose replicas a surge duplicates in other members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Suspects {
     /// The members that are silent.
@@ -173,9 +168,7 @@ pub struct Suspects {
 }
 
 impl Suspects {
-    /// Records the silent members among `members` with a lease. If more than one and more than a third are silent at once, the cause is
-    /// probably the leader's own connection, and no further member is covered. A covered member stays covered while it is silent. Returns
-    /// whether anything changed.
+    /// Records the silent members. `members` is the number of members with a lease. If more than one member and more than a third of them are silent at once, the cause is probably the leader's own connection, so a brake applies: the surge covers no further member. A covered member stays covered while it is silent. Returns whether anything changed.
     pub fn update(&mut self, silent: BTreeSet<MemberName>, members: usize) -> bool {
         let mut covered = silent.clone();
         if Self::brakes(silent.len(), members) {
@@ -187,7 +180,7 @@ impl Suspects {
         changed
     }
 
-    /// Whether so many silent members of `members` are too many to act on.
+    /// Whether too many of the members are silent at once to start further surges.
     #[must_use]
     fn brakes(silent: usize, members: usize) -> bool {
         silent > 1 && silent * 3 > members
@@ -218,21 +211,21 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// A member that is heard every half second for a minute.
+    /// Returns the detector of a member that has sent a heartbeat every half second for a minute, and the time of the last heartbeat.
     fn steady() -> (Pulse, u64) {
         let mut pulse = Pulse::new(ms(0));
         hear(&mut pulse, 500, 60_000);
         (pulse, 60_000)
     }
 
-    /// Heartbeats every half second, both ends included.
+    /// Records a heartbeat every half second from `from` to `until`, inclusive.
     fn hear(pulse: &mut Pulse, from: u64, until: u64) {
         for at in (from..=until).step_by(500) {
             pulse.heard(ms(at), Role::Active, TIMINGS);
         }
     }
 
-    /// The time after `from`, in milliseconds, at which it becomes suspected or is no longer.
+    /// Returns the milliseconds after `from` until the member's suspicion equals `suspected`.
     fn changes_to(pulse: &mut Pulse, suspected: bool, from: u64) -> u64 {
         let mut times = (from..).take(1_000_000);
         let at = times.find(|at| pulse.look(ms(*at), TIMINGS) == suspected);
@@ -271,7 +264,7 @@ mod tests {
             assert!(!pulse.look(ms(at), TIMINGS));
         }
         assert_eq!(changes_to(&mut pulse, true, 90_130), 1_100);
-        // Back after half a minute, which was no silence of the member.
+        // The active operator returns after half a minute. That gap does not count as a silence of the member.
         hear(&mut pulse, 90_500, 92_000);
         assert!(changes_to(&mut pulse, true, 92_000) < 1_500);
     }
@@ -297,12 +290,12 @@ mod tests {
                 pulse.heard(ms(at), Role::Active, TIMINGS);
             }
             waits.push((at - back) / 1_000);
-            // Calm for a while, and not for long.
+            // The heartbeats are regular for a while, but too briefly to reset the doubling.
             hear(&mut pulse, at + 500, at + 20_000);
             last = at + 20_000;
         }
         assert_eq!(waits, [5, 10, 20, 40, 80, 160, 320, 320, 320]);
-        // After a long calm the next one is a first one.
+        // After a long period of regular heartbeats, the next suspicion has the initial length again.
         hear(&mut pulse, last + 500, last + 3_600_000);
         last += 3_600_000;
         changes_to(&mut pulse, true, last);
@@ -342,7 +335,7 @@ mod tests {
                 (names(""), false)
             ]
         );
-        // The only one of two: there is no telling, and it costs little.
+        // If one of two members is silent, the cause is unknown, and a surge costs little.
         assert!(suspects.update(names("a-1"), 2));
         assert_eq!(suspects.covered, names("a-1"));
         assert!(!suspects.update(names("a-1"), 2));

@@ -1,4 +1,4 @@
-//! A follower's judgement of its leader by the leases that the leader grants to the follower's own member (docs/adr/0047).
+//! Detects a slow leader: a voter that follows measures how long the leader takes to renew the lease of the voter's own member (docs/adr/0047).
 //!
 //! ```text
 //!  heartbeat sent ── limit ──► complaint ── a candidate asks ──► withdrawal ── most voters withdraw ──► election
@@ -9,26 +9,25 @@ use std::{collections::VecDeque, time::Duration};
 use super::LEADER_LEASE;
 use crate::timings::Timings;
 
-/// The shortest limit. A heartbeat over the longest round trip is acknowledged sooner.
+/// The minimum time limit for a renewal. Even with the longest round trip, a heartbeat is acknowledged sooner.
 const LEAST_LIMIT: Duration = Duration::from_secs(1);
 
 /// The limit for the first renewal of a term, in which all members attach at once.
 const FIRST_LIMIT: Duration = Duration::from_secs(10);
 
-/// A complaint counts for so long against the leaders of later terms.
+/// How long a complaint counts towards the time limit for the leaders of later terms.
 const REMEMBERED: Duration = Duration::from_mins(2);
 
-/// The limit doubles with each remembered complaint but the first, and at most so often. A load that overwhelms every leader then causes
-/// no chain of elections.
+/// The maximum number of times that the limit doubles. It doubles with each remembered complaint but the first, so that a load that overwhelms every leader causes no chain of elections.
 const MOST_DOUBLINGS: usize = 5;
 
-/// All times are on the voter's monotonic clock.
+/// A voter's record of its leader's lease renewals. All times are on the voter's monotonic clock.
 #[derive(Debug, Default)]
 pub struct Renewals {
     /// The term of the leader, and when this voter began to follow it.
     term: u64,
     followed: Duration,
-    /// The time from which the leader owes a renewal. `None` while another voter relays for the member, because that voter may be the slow part.
+    /// The time since which this voter has waited for a renewal. `None` while another voter relays the member's heartbeats, because that voter may cause the delay.
     owed_since: Option<Duration>,
     /// The timings of the last renewal in this term.
     timings: Option<Timings>,
@@ -39,7 +38,7 @@ pub struct Renewals {
 }
 
 impl Renewals {
-    /// The leader of `term` was heard.
+    /// Records a message from the leader of `term`.
     pub fn follow(&mut self, term: u64, now: Duration) {
         if term > self.term {
             let mut complaints = std::mem::take(&mut self.complaints);
@@ -54,12 +53,12 @@ impl Renewals {
         }
     }
 
-    /// The member opens a stream through this voter.
+    /// Records that the member opens a stream through this voter.
     pub fn asked(&mut self, now: Duration) {
         self.owed_since.get_or_insert(now);
     }
 
-    /// The leader acknowledged a heartbeat that the member `sent` through this voter.
+    /// Records that the leader acknowledged a heartbeat that the member sent through this voter at `sent`.
     pub fn renewed(&mut self, sent: Duration, timings: Timings) {
         if sent >= self.followed {
             self.owed_since = self.owed_since.max(Some(sent));
@@ -67,19 +66,18 @@ impl Renewals {
         }
     }
 
-    /// The leader acknowledged a heartbeat that the member sent through another voter.
+    /// Records that the leader acknowledged a heartbeat that the member sent through another voter.
     pub fn renewed_elsewhere(&mut self, timings: Timings) {
         self.owed_since = None;
         self.timings = Some(timings);
     }
 
-    /// This voter's own process stood still for so long, which is no fault of the leader.
+    /// Extends the leader's deadline by `pause`, the time for which this voter's own process was paused.
     pub fn excuse(&mut self, pause: Duration) {
         self.owed_since = self.owed_since.map(|since| since + pause);
     }
 
-    /// When the leader is late, unless it renews the lease before. Three quarters of the time between the next heartbeat and the end of
-    /// the lease are then left for the election.
+    /// Returns the deadline for the leader's next renewal. At that deadline, three quarters of the time between the next heartbeat and the end of the lease are left for an election.
     #[must_use]
     pub fn late_at(&self) -> Option<Duration> {
         let limit = self.timings.map_or(FIRST_LIMIT, |timings| {
@@ -111,7 +109,7 @@ impl Renewals {
         term == self.term && now < self.complains_until
     }
 
-    /// This voter supports a candidate. It takes no entries during the election, because a longer log would forbid its vote.
+    /// Records that this voter supports a candidate. The voter accepts no log entries during the election, because a log longer than the candidate's would forbid its vote.
     pub fn withdraw(&mut self, now: Duration) {
         self.withdrawn_until = now + LEADER_LEASE;
     }

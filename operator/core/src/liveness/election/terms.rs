@@ -1,11 +1,11 @@
-//! Bounds the growth of terms, so that no voter can use them up.
+//! Bounds the growth of terms, so that no voter can exhaust the term numbers.
 
 use std::time::Duration;
 
-/// The most that a term grows by a message without the signatures of most voters.
+/// The maximum by which a message can raise the term without the signatures of a majority of the voters.
 pub const MAX_TERM_STEP: u64 = 1_000;
 
-/// How often requests can raise the term by a whole step. Answers raise it faster, so a voter that was left behind catches up.
+/// The interval at which requests can raise the term by [`MAX_TERM_STEP`]. Responses raise the term faster, so a voter that has fallen behind catches up.
 const STEP_EVERY: Duration = Duration::from_secs(10);
 
 /// The highest term that a voter accepts in a request.

@@ -1,10 +1,10 @@
-//! The lease as its member counts it.
+//! A member's lease, measured on the member's own clock.
 
 use std::{collections::VecDeque, time::Duration};
 
 use crate::mutation::{Mutation, is_on};
 
-/// Heartbeats of a member that wait for their acknowledgement; older ones can no longer extend a lease.
+/// The maximum number of unacknowledged heartbeats that a member tracks. An older heartbeat can no longer extend the lease.
 const MAX_UNACKNOWLEDGED: usize = 32;
 
 /// A member's own view of its lease.
@@ -15,7 +15,7 @@ pub struct OwnLease {
 }
 
 impl OwnLease {
-    /// The lease of a process that has not sent a heartbeat yet: the rest of an earlier process's lease, from time zero.
+    /// Creates the lease of a process that has not sent a heartbeat yet. `left` is the remainder of the previous process's lease, counted from time zero.
     #[must_use]
     pub fn of_earlier_process(left: Option<Duration>) -> Self {
         Self {
@@ -24,7 +24,7 @@ impl OwnLease {
         }
     }
 
-    /// Heartbeat `number` was sent.
+    /// Records that heartbeat `number` was sent.
     pub fn sent(&mut self, number: u64, now: Duration) {
         self.unacknowledged.push_back((number, now));
         if self.unacknowledged.len() > MAX_UNACKNOWLEDGED {
@@ -32,8 +32,7 @@ impl OwnLease {
         }
     }
 
-    /// Heartbeat `number` was acknowledged with a lease of this length, which counts from when the heartbeat was sent.
-    /// Returns when that was. Numbers not waited for say nothing.
+    /// Records that the leader acknowledged heartbeat `number` with a lease of length `lease`, which counts from the heartbeat's send time. Returns that send time, or `None` if the heartbeat is not awaiting an acknowledgement.
     pub fn acknowledged(&mut self, number: u64, lease: Duration) -> Option<Duration> {
         while let Some((sent, at)) = self.unacknowledged.front().copied() {
             if sent > number {
@@ -41,7 +40,7 @@ impl OwnLease {
             }
             self.unacknowledged.pop_front();
             if sent == number {
-                // Not the longest lease ever promised: a relaying voter could prolong that.
+                // The latest acknowledgement replaces the deadline. With the maximum of all deadlines, a relaying voter could prolong the lease.
                 self.ends = Some(at + lease);
                 return Some(at);
             }
@@ -49,7 +48,7 @@ impl OwnLease {
         None
     }
 
-    /// When the lease is over; `None` before the first.
+    /// Returns when the lease expires, or `None` before the first lease.
     #[must_use]
     pub fn ends_at(&self) -> Option<Duration> {
         if is_on(Mutation::EndLease) {

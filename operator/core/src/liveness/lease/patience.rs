@@ -1,4 +1,4 @@
-//! The leader's timers for lost hosts with a limited patience.
+//! The leader's timers for lost hosts with a limited patience: the time for which a host keeps a `Single` running after its lease (`failover.after`).
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -9,20 +9,20 @@ use crate::{
     tenure::Lapse,
 };
 
-/// The most rows of one command.
+/// The maximum number of lapses in one command.
 const MAX_LAPSES: usize = 100;
 
-/// The wait for one member.
+/// The leader's wait for the patience of one lost or revoked member.
 #[derive(Debug)]
 pub(super) struct Wait {
-    /// The entry that ended its lease.
+    /// The log entry that ended the member's lease.
     lost: Epoch,
-    /// When its last lease has ended on this clock.
+    /// The time on the leader's clock by which the member's last lease has expired.
     since: Duration,
     workloads: Vec<WorkloadKey>,
 }
 
-/// The patience of `host`, while the ledger waits for its end.
+/// Returns the patience of `host` for the workload `key`, if it is limited, is not zero, and the ledger still waits for the host to stop.
 fn open_patience(state: &State, key: &WorkloadKey, host: &MemberName) -> Option<Duration> {
     let tenure = state
         .tenure(key)
@@ -69,7 +69,7 @@ impl Lessor {
         );
     }
 
-    /// The waits that have come further than the ledger knows.
+    /// Returns the lapses that are due and that the ledger has not recorded yet: a host's patience has ended, or the host has also had the time to stop.
     pub fn lapses_due(
         &mut self,
         now: Duration,

@@ -84,7 +84,7 @@ fn a_new_leader_suspects_who_led_before_and_gives_the_others_time_to_attach() {
     lessor.lead(seconds(100), &state, Some(predecessor(&name(), false)));
     assert_eq!(lessor.silent(seconds(100)), BTreeSet::from([name()]));
     assert_eq!(lessor.last_heard(&name()), Some(seconds(99)));
-    // It is heard at once and steadily: then it was no loss.
+    // The previous leader sends heartbeats at once and regularly, so the suspicion ends.
     let heartbeat = Timings::default().heartbeat();
     for beat in 1..=10 {
         lessor.heard(
@@ -100,7 +100,7 @@ fn a_new_leader_suspects_who_led_before_and_gives_the_others_time_to_attach() {
     assert_eq!(silent, BTreeSet::from(["eu-2".parse().unwrap()]));
 }
 
-/// The member that led before.
+/// Returns `name` as the previous leader.
 fn predecessor(name: &MemberName, has_standby: bool) -> Predecessor<'_> {
     Predecessor {
         name,
@@ -165,16 +165,16 @@ fn a_heartbeat_extends_a_lease_until_it_is_due_and_never_after() {
 #[test]
 fn a_leader_that_stood_still_blames_nobody() {
     let mut lessor = leading(held(3));
-    // Whatever woke it, it asks before it declares anything.
+    // After a pause, the leader calls `is_due` before it declares any member lost.
     assert!(!lessor.is_due(seconds(126)));
     assert_eq!(lessor.due(seconds(126)), BTreeSet::new());
-    // A leader that is busy, while its process runs, is no excuse for a member that is silent.
+    // If the leader is busy but its process is not paused, the lease of a silent member expires on time.
     let mut busy = leading(held(3));
     for at in 0..28 {
         busy.awake(seconds(100) + Timings::default().look_every() * at);
     }
     assert!(busy.is_due(seconds(106)));
-    // The lateness is counted once: the lease ends as much later as the leader was late.
+    // The pause counts once: the lease is extended by exactly the leader's delay.
     let look = Timings::default().look_every();
     let mut looks = (1..).map(|number| seconds(126) + look * number);
     let ends = looks.find(|now| lessor.is_due(*now)).unwrap();
@@ -228,11 +228,11 @@ fn shorter_timings_are_settled_once_no_longer_lease_can_run() {
         None
     );
     assert_eq!(settled(&lessor, over), Some(Epoch(4)));
-    // Set again meanwhile: the wait begins anew.
+    // A second change of the timings restarts the wait.
     state.timings_since = Epoch(9);
     lessor.sync(seconds(110), &state);
     assert_eq!(settled(&lessor, over), None);
-    // Settled: there is nothing left to say.
+    // Once the ledger has recorded the shorter lease, `settled` returns nothing.
     state.longest_lease_ms = state.timings.lease_ms;
     lessor.sync(seconds(200), &state);
     assert_eq!(settled(&lessor, seconds(900)), None);
@@ -252,8 +252,7 @@ fn only_an_acknowledged_heartbeat_extends_the_own_lease_and_from_when_it_was_sen
 }
 
 proptest! {
-    /// Heartbeats and their acknowledgements may each take any time or be lost, the lease may change at any time, and
-    /// the leader may look at any moment: whenever it calls the lease over, the member's own has ended.
+    /// Heartbeats and their acknowledgements may be delayed or lost, the lease length may change at any time, and the leader may check at any moment. Whenever the leader declares the lease expired, the member's own lease has already ended.
     #[test]
     fn the_member_stops_before_the_leader_calls_it_lost(
         leases in prop::collection::vec(1_000_u64..9_000, 1..4),
@@ -301,19 +300,18 @@ proptest! {
     }
 }
 
-/// A `Single` workload in a member whose heartbeats and their answers may each be late or lost, whose operator is restarted,
-/// whose clock and whose leaders' clocks run as wrong as tolerated. All times are in milliseconds of a right clock.
+/// A scenario for a `Single` workload. The host's heartbeats and their acknowledgements may be late or lost, its operator restarts, and the clocks of the host and the leaders drift as much as tolerated. All times are in milliseconds of real time.
 #[derive(Debug, Clone)]
 struct Story {
-    /// Parts per thousand.
+    /// The rate of the host's clock, in parts per thousand.
     host_rate: u64,
-    /// Each pause before a heartbeat, and how long it and its answer take.
+    /// For each heartbeat: the delay before it is sent, its latency, and the latency of its acknowledgement.
     beats: Vec<(u64, Option<u64>, Option<u64>)>,
     /// When the operator is restarted.
     restarts: BTreeSet<u64>,
-    /// When which leader begins, and the rate of its clock.
+    /// The start time of each leader, with the rate of its clock.
     leaders: BTreeMap<u64, u64>,
-    /// `None` for a hard stop.
+    /// The pods' grace period; `None` for a hard stop.
     grace_seconds: Option<u32>,
 }
 
@@ -351,7 +349,7 @@ fn stories() -> impl Strategy<Value = Story> {
         )
 }
 
-/// The host's side: its clock, and what its operator knows of its lease.
+/// The simulated host: its clock, and its operator's view of the lease.
 struct Host {
     rate: u64,
     /// When this process started, on the host's clock.
@@ -377,7 +375,7 @@ impl Host {
         self.started = clock;
     }
 
-    /// When its pods have ended at the latest: on a right clock, in milliseconds.
+    /// Returns the latest time at which the host's pods have terminated, in milliseconds of real time.
     fn stopped_at(&self, grace_seconds: Option<u32>) -> f64 {
         let stopping =
             grace_seconds.map_or(FIRST_ANSWER_WITHIN, |it| STOP_CALLS + seconds(it.into()));
@@ -429,7 +427,7 @@ fn events_of(story: &Story) -> BTreeSet<(u64, Event)> {
     events
 }
 
-/// A `Single` workload of which every pod has this grace period, placed in the member.
+/// Places a `Single` workload in the member. Its pod has the grace period `grace_seconds`.
 fn place_single(state: &mut State, grace_seconds: Option<u32>) {
     let key: WorkloadKey = "acme/shop/web".parse().unwrap();
     let manifest = json!({
@@ -476,7 +474,7 @@ fn place_single(state: &mut State, grace_seconds: Option<u32>) {
     state.placements.insert(key, name(), placement.into());
 }
 
-/// When a second copy may start, and until when the first may run: on a right clock, in milliseconds.
+/// Runs the scenario. Returns when a second copy may start and until when the first copy may run, in milliseconds of real time.
 fn play(story: &Story) -> (u64, f64) {
     let mut state = state(held(1));
     place_single(&mut state, story.grace_seconds);
@@ -535,7 +533,7 @@ fn play(story: &Story) -> (u64, f64) {
 }
 
 proptest! {
-    /// Whatever happens to the network, the operator, the leaders and the clocks.
+    /// The guarantee holds under any network delays, operator restarts, leader changes and tolerated clock drift.
     #[test]
     fn a_single_has_stopped_before_a_second_copy_may_start(story in stories()) {
         let (second_starts, first_ends) = play(&story);
