@@ -1,4 +1,4 @@
-//! The transitions of the volumes from one copy to the next. A crash at any point leaves a state from which `resume` goes on.
+//! The transitions of the volumes from one copy to the next. A crash at any point leaves a state from which `resume` can continue.
 
 use std::{path::Path, time::SystemTime};
 
@@ -18,15 +18,14 @@ use crate::{
     volume,
 };
 
-/// The results of a follower's earlier copies, which spare the next copy the unchanged directories.
+/// A cache of results from a follower's earlier copies, which lets the next copy skip unchanged directories.
 #[derive(Default)]
 pub(crate) struct Memory {
     trees: KnownTrees,
     baseline: Option<Baseline>,
 }
 
-/// Validates a copy, and returns the marker that the volumes get with it. It changes no volume. An incomplete copy has no marker, and
-/// stays in the store.
+/// Validates a copy without changing any volume, and returns the marker that the volumes get when it is restored. Returns `None` for an incomplete copy, which stays in the store.
 pub(crate) fn admit(
     store: &mut Store,
     volumes: &Path,
@@ -45,7 +44,7 @@ pub(crate) fn admit(
     }
     let base = held(&store.state(), volumes).filter(|_| discard.is_none());
     let repository = store.indexed()?;
-    // Without a copy to return to, damage must show before the first write.
+    // Without a copy to roll back to, validation must find any damage before the first write.
     let is_irreversible = base.is_none() && volume::has_files(volumes)?;
     memory
         .trees
@@ -56,7 +55,7 @@ pub(crate) fn admit(
         .validate(&repository, copy.snapshot, volumes, is_irreversible)?;
     // A member that rejoins has saved its files as an older copy, so an empty claim of the primary erases nothing.
     let are_files_saved = discard.is_some() && store.state().saved == discard;
-    // The files of another dataset are no copy that a promotion could start, so only a `resync` can end the wait.
+    // A promotion cannot start the files of another dataset, so only a `resync` can unblock this follower.
     let gives_up_leftovers = discard.is_some() && store.state().good.is_none();
     for volume in volume::list(volumes)? {
         let dataset = volume.marker.as_ref().map(|it| it.position.dataset);
@@ -181,7 +180,7 @@ fn offer_of(identity: &Identity) -> Offer<'_> {
     }
 }
 
-/// Marks the volumes of a store that a release without markers wrote last. A follower's empty volume stays unmarked, and is filled again.
+/// Writes markers into the volumes if a release without markers last wrote the store. A follower's empty volume gets no marker, and is filled again.
 pub(crate) fn migrate(store: &mut Store, volumes: &Path) -> Result<()> {
     let state = store.state();
     let has_no_markers = state.identity.is_none() && state.arriving.is_none();

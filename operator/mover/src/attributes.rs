@@ -20,7 +20,7 @@ const SET_ID: u32 = 0o6000;
 const OWNER_READS_AND_WRITES: u32 = 0o600;
 const NANOSECONDS_PER_SECOND: i128 = 1_000_000_000;
 
-/// Sets the attributes that differ. It never follows a symlink.
+/// Sets the owner, mode and mtime of `path` where they differ from `node`. Never follows a symlink.
 pub(crate) fn apply(path: &Path, node: &Node) -> io::Result<()> {
     let found = fs::symlink_metadata(path)?;
     let uid = node.meta.uid.filter(|uid| *uid != found.uid());
@@ -56,7 +56,7 @@ pub(crate) fn apply(path: &Path, node: &Node) -> io::Result<()> {
     }
 }
 
-/// Sets the extended attributes of a file or directory. It comes before [`apply`], because an ACL changes the mode.
+/// Sets the extended attributes of a file or directory. Call this function before [`apply`], because an ACL changes the mode.
 pub(crate) fn apply_extended(path: &Path, node: &Node) -> io::Result<()> {
     if !(node.is_file() || node.is_dir()) {
         return Ok(());
@@ -82,7 +82,7 @@ pub(crate) fn unlock(path: &Path, found: &Metadata, bits: u32) {
     }
 }
 
-/// Lets an unprivileged process pass over an entry of another owner.
+/// Ignores a permission error in an unprivileged process, which cannot change an entry of another owner.
 fn unless_foreign(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error)

@@ -19,7 +19,7 @@ pub(crate) trait Files: Send + Sync + 'static {
     fn remove(&self, kind: FileType, id: &Id) -> Result<()>;
 }
 
-/// The repository in `files`, not yet opened, without a cache.
+/// Returns an unopened rustic repository on `files`, with rustic's cache disabled.
 pub(crate) fn repository(files: impl Files) -> Result<Repository<()>> {
     let backends = RepositoryBackends::new(Arc::new(Backend(files)), None);
     Repository::new(&RepositoryOptions::default().no_cache(true), &backends).map_err(of_rustic)

@@ -1,4 +1,4 @@
-//! The index files and the trees that a primary has read from its followers. Each pass needs them, and each byte between clouds is paid for.
+//! A cache of the index files and trees that a primary has read from its followers. Every pass needs them, and traffic between clouds costs money.
 //!
 //! A file's name is the hash of its encrypted content, so an entry never changes, and one cache serves all repositories.
 
@@ -9,15 +9,15 @@ use rustic_core::Id;
 
 use crate::protocol::Range;
 
-/// The index and the trees of about 30 GB in the smallest chunks.
+/// The size of the cache: enough for the index and the trees of about 30 GB of data in the smallest chunks.
 const MAX_BYTES: usize = 48 << 20;
 
-/// The memory of an entry beside its content.
+/// The memory overhead of one cache entry.
 const ENTRY_BYTES: usize = 128;
 
 type Key = (Id, Option<(u32, u32)>);
 
-/// The entries that were used lately, and the entries before them. Each half has at most half of the bytes.
+/// A cache with two generations: the recently used entries and the earlier entries. Each generation holds at most half of `MAX_BYTES`.
 struct Cache {
     recent: BTreeMap<Key, Vec<u8>>,
     recent_bytes: usize,

@@ -1,4 +1,4 @@
-//! The work before, in and after a pause that turns the volumes into a [`Moment`].
+//! Captures the volumes as a [`Moment`]: the work before, during and after a pause.
 
 use std::{
     collections::BTreeMap,
@@ -27,27 +27,27 @@ use crate::{
     survey::Inode,
 };
 
-/// The entries that the list of a pause may have. They take about 250 MB.
+/// The maximum number of entries that a pause may list. They take about 250 MB.
 const MAX_ENTRIES: usize = 500_000;
 
-/// Each clone takes a descriptor. A pause reads the further files.
+/// The maximum number of reflink clones, because each clone takes a file descriptor. A pause reads any further large files instead.
 const MAX_CLONES: usize = 512;
 
-/// The large files that are open at once, and the threads that read them. More threads would only wait for the memory or the disk.
+/// The maximum numbers of large files that are open at once, and of threads that read them. More threads would only wait for the memory or the disk.
 const MAX_UNREAD: usize = 64;
 const MAX_READERS: usize = 4;
 
 /// The bytes that are spooled between two checks of the pause's limit.
 const SPOOL_STEP: u64 = 32 << 20;
 
-/// The capture of the files that the first pass of any follower has not sent.
+/// Captures each file that the first pass has not sent to all followers.
 pub(crate) struct Capture<'a> {
     paths: &'a Paths,
     shadows: &'a mut Shadows,
-    /// The small files, one after the other, and their length.
+    /// A temporary file with the concatenated contents of the small files, and its length.
     spool: Arc<File>,
     spooled: u64,
-    /// The content of each large file, which may have several names.
+    /// The content of each large file, which may have several hard links.
     large: BTreeMap<Inode, Stored>,
     clones: Vec<Cloned>,
     /// The large files whose shadows this pause has yet to update, each with its size.
@@ -80,7 +80,7 @@ impl<'a> Capture<'a> {
         })
     }
 
-    /// Does the reads of a pause while the application runs, and updates the shadows. Fails if the reads of the pause would take `limit`.
+    /// Does a dry run of a pause's reads while the application runs, and updates the shadows. Fails if the reads would take `limit` or longer in the pause.
     pub(crate) fn rehearse(&mut self, passes: &[AtRest], limit: Duration) -> Result<()> {
         /// The first reads may find nothing in the page cache, and so may take this many times as long.
         const COLD_FACTOR: u32 = 10;
@@ -88,14 +88,14 @@ impl<'a> Capture<'a> {
             return Ok(());
         }
         let began = Instant::now();
-        // The first update of a shadow takes so long that much has changed again.
+        // Repeat the dry run after a slow run or a new shadow: a shadow's first update takes so long that much of the file has changed again.
         if self.rehearse_once(passes, limit * COLD_FACTOR)? || began.elapsed() >= limit {
             self.rehearse_once(passes, limit)?;
         }
         Ok(())
     }
 
-    /// Returns whether a shadow was new.
+    /// Does one dry run. Returns whether it created a shadow.
     fn rehearse_once(&mut self, passes: &[AtRest], limit: Duration) -> Result<bool> {
         let check = |taken: Duration| {
             ensure!(
@@ -106,7 +106,7 @@ impl<'a> Capture<'a> {
             );
             Ok(())
         };
-        // A pause neither syncs a file nor writes as much.
+        // `spared` is the time that does not count: a real pause syncs no file, and writes less to the shadows.
         let (began, mut spared) = (Instant::now(), Duration::ZERO);
         let (mut clones, mut has_new_shadow) = (0, false);
         for entry in Scan::new(&self.paths.volumes, None).entries().flatten() {
@@ -124,7 +124,7 @@ impl<'a> Capture<'a> {
                 _ = io::copy(&mut file.by_ref().take(LARGE_BYTES), &mut io::sink());
                 continue;
             }
-            // A write through `mmap` to a dirty page changes no time. After the sync, the next write does.
+            // A write through `mmap` to a dirty page changes no timestamp. After the sync, the next write changes the timestamps.
             _ = file.sync_data();
             let (found, synced) = (file.metadata()?, now.elapsed());
             if self.shadows.current(&found).is_some() {
@@ -166,7 +166,7 @@ impl<'a> Capture<'a> {
                 } else {
                     self.keep_large(&unread.file, &found, &entry.path, pause)?
                 });
-                // The file was not synced, so a write through `mmap` may change no time. With another time, the next copy reads the file.
+                // The file was not synced, so a write through `mmap` may change no timestamp. Recording a different ctime makes the next copy read the file.
                 entry.node.meta.ctime = Some(Timestamp::now());
             }
             times.push(ctime);
@@ -236,7 +236,7 @@ impl<'a> Capture<'a> {
         Ok(stored)
     }
 
-    /// Updates the shadows of the unread files. The application is stopped, so its processors are free.
+    /// Updates the shadows of the unread files. The application is stopped, so its CPUs are free.
     fn read_large_files(&mut self, pause: &Pause) -> Result<()> {
         let unread = std::mem::take(&mut self.unread);
         let shadows = self.shadows.iter_mut();
@@ -273,7 +273,7 @@ impl<'a> Capture<'a> {
     }
 }
 
-/// The second proof of a pause, for a writer that holds no lock. Only a file has a `ctime` here.
+/// Fails if an entry changed during the pause. This check catches a writer that has no fence and so holds no lock. `ctime` is set only for a regular file.
 fn check_unchanged(volumes: &Path, entry: &Captured, ctime: Option<Timestamp>) -> Result<()> {
     let is_unchanged = match fs::symlink_metadata(volumes.join(&entry.path)) {
         Ok(found) if ctime.is_some() => ctime == Some(reader::ctime(&found)),

@@ -5,7 +5,7 @@ use std::io::{self, Cursor, Read, Write};
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, MAX_TAG_LEN, NONCE_LEN, Nonce, UnboundKey};
 
-/// The plain bytes of one record. Each direction buffers one record.
+/// The maximum plaintext size of one record. Each direction buffers one record.
 const MAX_RECORD_BYTES: usize = 64 << 10;
 
 /// The key of one direction of one connection, with the number of its next record.
@@ -15,7 +15,7 @@ pub(crate) struct Cipher {
 }
 
 impl Cipher {
-    /// `key` has 32 bytes, and serves no other direction or connection.
+    /// `key` must have 32 bytes, and must not be used for another direction or connection.
     pub(crate) fn new(key: &[u8]) -> io::Result<Self> {
         let key = UnboundKey::new(&CHACHA20_POLY1305, key)
             .map_err(|_| io::Error::other("the connection's key has a wrong length"))?;
@@ -33,7 +33,7 @@ impl Cipher {
     }
 }
 
-/// Writes one record for each call.
+/// A writer that encrypts the bytes of each `write` call as one record.
 pub(crate) struct Encrypting<W> {
     writer: W,
     cipher: Cipher,
@@ -71,7 +71,7 @@ impl<W: Write> Write for Encrypting<W> {
     }
 }
 
-/// Returns only bytes of records that are authentic.
+/// A reader that decrypts records, and returns only authenticated bytes.
 pub(crate) struct Decrypting<R> {
     reader: R,
     cipher: Cipher,

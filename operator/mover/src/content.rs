@@ -17,7 +17,7 @@ use crate::{attributes, local::id_of, store::Indexed, tree};
 const BLOCK_BYTES: usize = 4 << 10;
 static ZEROS: [u8; BLOCK_BYTES] = [0; BLOCK_BYTES];
 
-/// Opens or creates a file, never through a symlink. A new file is private until it has its attributes.
+/// Opens or creates a file, never through a symlink. A new file is private until its attributes are restored.
 pub(crate) fn open(path: &Path) -> io::Result<File> {
     let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     Ok(rustix::fs::open(path, flags, Mode::RUSR | Mode::WUSR)?.into())

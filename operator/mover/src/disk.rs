@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-/// Puts a file in place in one step by way of `draft`. The file is on disk afterwards.
+/// Writes `parts` to the temporary file `draft`, and renames it to `path` atomically. The file is synced to disk afterwards.
 pub(crate) fn write_atomically(
     draft: &Path,
     path: &Path,
@@ -35,7 +35,7 @@ pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
     sync_parent(path)
 }
 
-/// Writes out the whole file system of a directory.
+/// Syncs the whole file system that contains `directory`.
 pub(crate) fn sync_file_system(directory: &Path) -> io::Result<()> {
     let directory = File::open(directory)?;
     #[cfg(target_os = "linux")]

@@ -23,19 +23,18 @@ use crate::{
     tree::{MAX_DEPTH, is_ignored},
 };
 
-/// The directories with a fingerprint. They take about 30 MB, and each further directory counts as changed.
+/// The maximum number of directories with a fingerprint. They take about 30 MB, and each further directory counts as changed.
 const MAX_DIRECTORIES: usize = 100_000;
 
 type Fingerprint = [u8; SHA256_OUTPUT_LEN];
 
-/// The fingerprints of the volumes at one time. A directory has none if an entry below it is unreadable, has just changed, or is a file
-/// with several names.
+/// The fingerprints of the volumes at one time. A directory has no fingerprint if an entry below it is unreadable, has just changed, or is a file with several hard links.
 #[derive(Default)]
 pub(crate) struct Fingerprints {
     directories: BTreeMap<Inode, Directory>,
     /// The regular files, depth first.
     files: Vec<Inode>,
-    /// The entries of the largest directory.
+    /// The number of entries in the largest directory.
     pub most_entries: usize,
     /// The start of the walk.
     start: Timestamp,
@@ -127,7 +126,7 @@ impl Fingerprints {
         Some(found)
     }
 
-    /// Returns the latest mtime in the entry; `None` if the entry denies its directory a fingerprint.
+    /// Adds an entry to its directory's hash. Returns the latest mtime in or below the entry, or `None` if the entry prevents a fingerprint of the directory.
     fn add_entry(
         &mut self,
         hash: &mut Context,
@@ -149,7 +148,7 @@ impl Fingerprints {
         if kind == FileType::RegularFile {
             self.files.push(facts.inode);
         }
-        // A restore has to meet all names of a file.
+        // A restore has to visit every hard link of a file, so it must not skip their directories.
         (facts.add_to(hash, true, self.start) && stat.st_nlink == 1).then_some(facts.mtime)
     }
 }

@@ -1,24 +1,24 @@
-//! The files that a copy lacks. A follower names the first, and never fills a gap with a file of an earlier copy.
+//! Gaps: the files that a copy lacks. A follower reports the first gap, and never fills a gap with a file from an earlier copy.
 
 use std::{collections::BTreeSet, fmt, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-/// The paths in one copy. A follower does not restore a copy with more gaps.
+/// The maximum number of gaps that a copy lists by path. A follower does not restore a copy with more gaps.
 const MAX_PATHS: usize = 1_000;
-/// The end of a path that a message has room for.
+/// The number of trailing characters of a path that a message shows.
 const SHOWN_CHARS: usize = 120;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Gaps {
-    /// The entries that are left out, from the directory of the volumes.
+    /// The paths of the missing entries, relative to the directory of the volumes.
     paths: BTreeSet<String>,
     /// Whether files that `paths` does not name may be left out.
     is_open_ended: bool,
     /// Whether a file was left out because it kept changing or moving. The copy then lacks recent writes.
     pub is_busy: bool,
-    /// The first gap in words.
+    /// The path and the cause of the first gap, for messages.
     first: Option<String>,
 }
 
@@ -32,8 +32,7 @@ impl Gaps {
         self.is_open_ended || self.paths.contains(&*path.to_string_lossy())
     }
 
-    /// Whether a follower may restore the copy. A database does not open without its busy log, or beside an older version of one file.
-    /// So the copy may lack only entries that no copy could read.
+    /// Whether a follower may restore the copy. A database does not open if its constantly changing log is missing, or if one of its files is older than the others. So the copy may lack only unreadable entries of which the volumes have no version.
     pub(crate) fn may_replace(&self, volumes: &Path) -> bool {
         let exists = |path: &String| volumes.join(path).symlink_metadata().is_ok();
         !self.is_busy && !self.is_open_ended && !self.paths.iter().any(exists)
@@ -59,7 +58,7 @@ impl Gaps {
         self.add(path, "it changed during each read");
     }
 
-    /// The former path of the file is not known, so any entry may be missing.
+    /// Records a file that moved during the scan. Its former path is unknown, so any entry may be missing.
     pub(crate) fn add_moving(&mut self, path: &Path) {
         (self.is_busy, self.is_open_ended) = (true, true);
         self.add(path, "files moved during each scan");

@@ -1,7 +1,6 @@
-//! Makes one pause for all followers that ask at about the same time.
+//! Shares one pause among all followers that request a copy at about the same time.
 //!
-//! Each request takes a seat after its first pass. The request that gets the turn leads a pause, and the other seated requests ride with it.
-//! Among siblings the first mover chooses the riders, so that all sets of a follower are of one moment.
+//! Each request registers as a [`Seat`], and waits for a pause after its first pass. The request that gets the [`Turn`] runs the pause, and the other waiting requests, the *riders*, share the result. Among siblings, the first mover chooses the riders, so that all sets of a follower are copied at the same point in time.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -25,12 +24,12 @@ use crate::{
 /// The longest wait for the first passes of other followers.
 const GATHERS_FOR: Duration = Duration::from_secs(1);
 
-/// The moment of a pause, or the reason why it gave none.
+/// The files that a pause captured, or the reason why the pause failed.
 type Outcome = Result<Arc<Moment>, Failure>;
 
 pub(crate) struct Gathering {
     pub pauses: Pauses,
-    /// Only the request with the turn locks it.
+    /// The shadows of the large files. Only the request that runs the pause locks them.
     shadows: Mutex<Shadows>,
     room: Mutex<Room>,
     seated: Condvar,
@@ -38,7 +37,7 @@ pub(crate) struct Gathering {
 
 #[derive(Default)]
 struct Room {
-    /// The requests from their arrival until they have a moment.
+    /// The requests that have arrived and have no `Moment` yet.
     requests: Vec<Arc<Mutex<Request>>>,
     /// The files with a shadow.
     busy: BTreeSet<Inode>,
@@ -47,15 +46,15 @@ struct Room {
 #[derive(Default)]
 struct Request {
     round: Option<Id>,
-    /// Its first pass, once that is complete.
+    /// The request's first pass, once that pass is complete.
     sent: Option<AtRest>,
-    /// Whether the first passes of its siblings are complete too.
+    /// Whether the siblings have also completed their first passes for this request.
     is_ready: bool,
-    /// The pauses that it may use, each with the round that has led it.
+    /// The results of the pauses that this request may share, each with the round that ran the pause.
     given: Vec<(Option<Id>, Outcome)>,
 }
 
-/// The place of one request, until it is dropped.
+/// The registration of one request. Dropping it removes the request from the `Gathering`.
 pub(crate) struct Seat<'a> {
     gathering: &'a Gathering,
     request: Arc<Mutex<Request>>,
@@ -86,7 +85,7 @@ impl Gathering {
         self.room.lock().busy.clone()
     }
 
-    /// To be called before the first pass of a request.
+    /// Registers a request. Call this method before the request's first pass.
     pub(crate) fn enter(&self, round: Option<Id>) -> Seat<'_> {
         let request = Arc::new(Mutex::new(Request {
             round,
@@ -99,7 +98,7 @@ impl Gathering {
         }
     }
 
-    /// The requests without a moment that are `wanted`.
+    /// Returns the registered requests that match `wanted`.
     fn waiting(&self, wanted: impl Fn(&Request) -> bool) -> Vec<Arc<Mutex<Request>>> {
         let mut requests = self.room.lock().requests.clone();
         requests.retain(|request| wanted(&request.lock()));
@@ -122,7 +121,7 @@ fn passes_of(requests: &[Arc<Mutex<Request>>]) -> Vec<AtRest> {
 }
 
 impl Seat<'_> {
-    /// A moment after the first pass `sent`. `go_on` may end a wait.
+    /// Returns a [`Moment`] from after the first pass `sent`, by running a pause or by sharing the pause of another request. An error from `go_on` aborts the wait.
     pub(crate) fn moment(
         self,
         sent: AtRest,
@@ -177,7 +176,7 @@ impl Seat<'_> {
             riders = gathering.waiting(|request| request.is_ready && request.given.is_empty());
         }
         part.meet(Step::Measured, &go_on)?;
-        // Each rider of the first mover has had a seat here since before that step.
+        // Every request that the first mover chose as a rider has been waiting in this mover since before `Step::Measured`.
         if !part.is_first() {
             riders = gathering.waiting(is_seated);
         }

@@ -18,9 +18,9 @@ use crate::{cipher::Cipher, net::Until, problem::Cause};
 
 /// The protocol and its version.
 const GREETING: &[u8; 14] = b"hanse-mover/1\n";
-/// The whole handshake: two round trips, with room for lost packets.
+/// The timeout for the whole handshake: two round trips, with room for lost packets.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The size of a Kubernetes Secret.
+/// The maximum size of a Kubernetes Secret.
 const MAX_SECRET_BYTES: u64 = 1 << 20;
 /// The size of a nonce and of a proof: the output of SHA-256.
 const TOKEN_BYTES: usize = 32;
@@ -30,11 +30,10 @@ const PRIMARY: &[u8] = b"primary";
 /// The labels of the keys. Unlike the proofs, the keys are never sent.
 const TO_PRIMARY: &[u8] = b"key to the primary";
 const TO_FOLLOWER: &[u8] = b"key to the follower";
-/// The start of the nonce of a mover that encrypts. An earlier release takes it for random bytes. Both proofs cover both nonces, so
-/// nobody in between can remove it.
+/// The nonce prefix by which a mover announces that it encrypts. An earlier release treats the prefix as random bytes. Both proofs cover both nonces, so a man in the middle cannot remove the prefix.
 const ENCRYPTS: &[u8] = b"encrypts";
 
-/// The end of the nonce of a follower that only tests whether the primary answers.
+/// The nonce suffix by which a follower announces that it only probes whether the primary answers.
 const PROBES: &[u8] = b"probing!";
 
 type Token = [u8; TOKEN_BYTES];
@@ -43,7 +42,7 @@ type Token = [u8; TOKEN_BYTES];
 pub(crate) struct Session {
     pub sending: Cipher,
     pub receiving: Cipher,
-    /// Whether the follower wants no copy.
+    /// Whether the follower only probes the primary, and requests no copy.
     pub is_probe: bool,
 }
 
@@ -57,12 +56,12 @@ pub(crate) fn read_secret(path: &Path) -> Result<hmac::Key> {
     Ok(hmac::Key::new(hmac::HMAC_SHA256, secret.trim_ascii()))
 }
 
-/// Returns no session if the primary is of a release that does not encrypt.
+/// Runs the follower's side of the handshake. Returns `None` if the primary's release does not encrypt.
 pub(crate) fn as_follower(stream: &TcpStream, secret: &hmac::Key) -> Result<Option<Session>> {
     follow(stream, secret, nonce()?)
 }
 
-/// Returns no session if the follower is of a release that does not encrypt.
+/// Runs the primary's side of the handshake. Returns `None` if the follower's release does not encrypt.
 pub(crate) fn as_primary(stream: &TcpStream, secret: &hmac::Key) -> Result<Option<Session>> {
     lead(stream, secret, nonce()?)
 }
@@ -98,7 +97,7 @@ fn lead(mut stream: &TcpStream, secret: &hmac::Key, own: Token) -> Result<Option
     stream.write_all(&own)?;
     let proof: Token = read(&mut reader)?;
     if hmac::verify(secret, &transcript(FOLLOWER, &challenge, &own), &proof).is_err() {
-        // A blank proof tells the follower the cause and gives a stranger nothing to guess the secret from.
+        // An all-zero proof tells the follower that the secrets differ, and gives an attacker no data from which to guess the secret.
         stream.write_all(&Token::default())?;
         return Err(anyhow!("the follower has another secret"));
     }

@@ -1,4 +1,4 @@
-//! The identity of the data in a volume, which tells whether one copy continues another. It needs no clock and no ledger.
+//! The identity of the data in a volume, which tells whether one copy continues (descends from) another copy. The comparison needs no clock and no ledger.
 
 use std::{collections::BTreeSet, ffi::OsStr, os::unix::ffi::OsStrExt, time::SystemTime};
 
@@ -6,13 +6,12 @@ use ring::digest;
 use rustic_core::Id;
 use serde::{Deserialize, Serialize};
 
-/// The branches that a position remembers. With them a marker stays below 2 KiB, half of the room for extended attributes in ext4.
+/// The maximum number of branches in a position. It keeps a marker below 2 KiB, half of the space for extended attributes in ext4.
 const MAX_BRANCHES: usize = 48;
 
 /// A point in the history of a dataset.
 ///
-/// A primary numbers its copies. Each of its processes does so on a new branch, so volumes that were restored from a backup never
-/// repeat a position.
+/// A primary numbers its copies. Each process of a primary starts a new branch, so volumes that were restored from a backup never repeat a position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub dataset: Id,
@@ -33,7 +32,7 @@ impl Position {
         self.branches.last().map_or(0, |(_, number)| *number)
     }
 
-    /// Whether `earlier` is this position or leads to it.
+    /// Whether `earlier` is this position or an ancestor of it.
     pub(crate) fn continues(&self, earlier: &Self) -> bool {
         let is_on_the_way = |(branch, number): &(u32, u64)| {
             let mut branches = self.branches.iter();
@@ -42,7 +41,7 @@ impl Position {
         self.dataset == earlier.dataset && earlier.branches.last().is_none_or(is_on_the_way)
     }
 
-    /// The position of the copy `number` on `branch`, which is the last branch or begins here.
+    /// Returns the position of the copy `number` on `branch`. `branch` is either the last branch or a new branch that starts at this position.
     pub(crate) fn at(&self, branch: u32, number: u64) -> Self {
         let mut branches = self.branches.clone();
         branches.pop_if(|(last, _)| *last == branch);
@@ -58,7 +57,7 @@ impl Position {
 /// How the files of a volume relate to its position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Content {
-    /// An application may have written since.
+    /// An application may have written to the volume since the copy at the position.
     Ahead,
     /// A restore to the position has begun and not ended.
     Partial,
@@ -88,7 +87,7 @@ impl Identity {
     }
 }
 
-/// A claim's name may have 253 characters, and 16 such names would not fit into a marker.
+/// Hashes a claim's name for the marker. A name may have 253 characters, and 16 such names would not fit into a marker.
 pub(crate) fn name_hash(name: &OsStr) -> u32 {
     let hash = digest::digest(&digest::SHA256, name.as_bytes());
     u32::from_be_bytes(hash.as_ref().first_chunk().copied().unwrap_or_default())

@@ -23,20 +23,20 @@ use crate::{
     handshake::Session,
 };
 
-/// The largest header is a failure's reason of a few hundred characters.
+/// The size limit of a header. The largest real header is a failure's reason of a few hundred characters.
 const MAX_HEADER_BYTES: usize = 16 << 10;
-/// A pack is 8 MiB and one blob. The largest blob is a directory, at about 60 compressed bytes for each of a million entries.
+/// The size limit of a body. A pack has 8 MiB plus one blob. The largest blob is a directory, at about 60 compressed bytes for each of a million entries.
 pub(crate) const MAX_BODY_BYTES: usize = 64 << 20;
 /// The silence after which a peer counts as dead.
 const SILENCE: Duration = Duration::from_secs(10);
-/// Five keepalives fit into the silence.
+/// The interval between keepalives. Five intervals fit into `SILENCE`.
 const KEEPALIVE: Duration = Duration::from_secs(2);
 
 type Frame = (Vec<u8>, Vec<u8>);
 type Reader = Box<dyn Read + Send>;
 type Writer = Box<dyn Write + Send>;
 
-/// A connection with a thread that reads frames and a thread that sends keepalives. Dropping it ends both.
+/// A connection with a thread that reads frames and a thread that sends keepalives. Dropping the link ends both threads.
 pub(crate) struct Link {
     stream: TcpStream,
     writer: Arc<Mutex<BufWriter<Writer>>>,
@@ -93,7 +93,7 @@ impl Link {
         sent
     }
 
-    /// The next frame. `patience` bounds the wait for a peer that sends only keepalives.
+    /// Receives the next frame. `patience` is the timeout for a peer that sends only keepalives.
     pub(crate) fn receive<T: DeserializeOwned>(&self, patience: Duration) -> Result<(T, Vec<u8>)> {
         let (header, body) = self
             .frames

@@ -1,6 +1,6 @@
 //! A follower lends its newest copy to a rehearsal, whose pod restores it into new volumes. The follower goes on copying meanwhile.
 //!
-//! The operator first has each mover of the member pin its copy, and compares their times. So all volumes are of one moment.
+//! The operator first asks each mover of the member to pin its copy, and compares the times of the copies. So all volumes are from the same point in time.
 
 use std::{
     net::{SocketAddr, TcpListener, TcpStream},
@@ -33,10 +33,10 @@ use crate::{
     store, volume,
 };
 
-/// A pin lasts this long without a read: new volumes have to be made and attached.
+/// A pin expires after this time without a read. The rehearsal needs the time to provision and attach new volumes.
 const PINNED_FOR: Duration = Duration::from_mins(10);
 
-/// A rehearsal has one pod for each mover, and strangers must not use up the threads.
+/// The maximum number of open connections. A rehearsal has one pod for each mover, and unauthenticated peers must not exhaust the threads.
 const MAX_CONNECTIONS: usize = 8;
 
 /// The lender's first message. The borrower then calls the repository, as a primary does.
@@ -52,12 +52,12 @@ fn millis(time: SystemTime) -> u128 {
         .map_or(0, |since| since.as_millis())
 }
 
-/// The copy that no prune may touch, with the time of its last use.
+/// The pinned copy, which a prune must not remove, with the time of its last use.
 #[derive(Default)]
 pub(crate) struct Pin(Mutex<Option<(Received, Instant)>>);
 
 impl Pin {
-    /// The permission to prune; `None` while a copy is pinned. No copy is pinned while it is held.
+    /// Returns a guard that allows a prune, or `None` while a copy is pinned. No copy can be pinned while the guard is held.
     pub(crate) fn lock_if_unused(&self) -> Option<MutexGuard<'_, Option<(Received, Instant)>>> {
         let mut pinned = self.0.lock();
         pinned.take_if(|(_, used)| used.elapsed() > PINNED_FOR);
@@ -75,7 +75,7 @@ impl Pin {
 pub(crate) struct Lender {
     pin: Arc<Pin>,
     paths: Paths,
-    /// The address to listen on from the first loan on; `None` once it listens.
+    /// The address that the lender binds at the first loan; `None` once it listens.
     address: Mutex<Option<SocketAddr>>,
 }
 
@@ -157,7 +157,7 @@ impl Lender {
     }
 }
 
-/// Restores the copy of `as_of_ms` that the follower at `source` has pinned into the empty volumes.
+/// Restores a pinned copy from the follower at `source` into the empty volumes. The copy must have the time `as_of_ms`.
 pub fn borrow_copy(paths: &Paths, source: &str, as_of_ms: u128) -> Result<()> {
     ensure_unused(&paths.volumes)?;
     let secret = handshake::read_secret(&paths.secret_file)?;
@@ -196,7 +196,7 @@ pub fn borrow_copy(paths: &Paths, source: &str, as_of_ms: u128) -> Result<()> {
     Ok(())
 }
 
-/// A new claim may get a used static volume, or the follower's own directory from a class that derives its path from the claim's name.
+/// Fails if a volume has files or a marker. A new claim may be bound to a used static volume, or to the follower's own directory if the storage class derives the path from the claim's name.
 fn ensure_unused(volumes: &Path) -> Result<()> {
     for volume in volume::list(volumes)? {
         ensure!(
@@ -208,7 +208,7 @@ fn ensure_unused(volumes: &Path) -> Result<()> {
     Ok(())
 }
 
-/// An enforcer of `NetworkPolicies` admits a new pod only after a moment.
+/// Dials `source` with retries, because the enforcement of `NetworkPolicies` admits a new pod only after a short delay.
 fn dial_patiently(source: &str) -> Result<TcpStream> {
     let began = Instant::now();
     loop {

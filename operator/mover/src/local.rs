@@ -30,7 +30,7 @@ impl Local {
         }
     }
 
-    /// Removes the drafts that a killed process left.
+    /// Removes the temporary files that a killed process left.
     pub(crate) fn clear_drafts(&self) -> io::Result<()> {
         entries(&self.0.join(DRAFTS))?
             .iter()

@@ -3,7 +3,7 @@
 use rustic_core::repofile::NodeType;
 
 const PERMISSIONS: u32 = 0o777;
-/// Setuid, setgid and sticky: the Unix bit and the Go bit of each.
+/// The setuid, setgid and sticky flags, as pairs of the Unix bit and the Go bit.
 const SPECIAL: [(u32, u32); 3] = [(0o4000, 1 << 23), (0o2000, 1 << 22), (0o1000, 1 << 20)];
 const GO_DIRECTORY: u32 = 1 << 31;
 const GO_SYMLINK: u32 = 1 << 27;
@@ -20,7 +20,7 @@ pub(crate) fn to_restic(unix: u32, kind: &NodeType) -> u32 {
     special.fold(kind | (unix & PERMISSIONS), |mode, (_, bit)| mode | bit)
 }
 
-/// The argument of `chmod`.
+/// Converts a restic mode to the mode for `chmod`.
 pub(crate) fn to_unix(restic: u32) -> u32 {
     let special = SPECIAL.iter().filter(|(_, bit)| restic & bit != 0);
     special.fold(restic & PERMISSIONS, |mode, (bit, _)| mode | bit)

@@ -1,4 +1,4 @@
-//! A copy of one moment (`data.consistency: Paused`).
+//! A point-in-time copy, for which the application is paused (`data.consistency: Paused`).
 //!
 //! A first pass sends the files [at rest](crate::at_rest). In the pause, the mover lists all entries and [captures](crate::capture) the other
 //! files in its store. The second pass sends that list and these files. So the pause waits for no network.
@@ -35,7 +35,7 @@ pub(crate) struct Moment {
 pub(crate) struct Captured {
     pub path: PathBuf,
     pub node: Node,
-    /// `None` for a file that the first pass has sent, and for an entry without content.
+    /// The location of the captured content. `None` for a file that the first pass has sent, and for an entry without content.
     pub stored: Option<Stored>,
 }
 
@@ -43,24 +43,24 @@ pub(crate) struct Captured {
 #[derive(Clone)]
 pub(crate) enum Stored {
     Spooled(Arc<File>, Range<u64>),
-    /// With the size of the file.
+    /// The path of the file's shadow, and the size of the file.
     Shadow(Arc<TempPath>, u64),
 }
 
-/// The second pass for one follower. `scan` gets its gaps.
+/// The second pass for one follower. It records its gaps in `scan`.
 pub(crate) struct SecondPass {
     pub moment: Arc<Moment>,
     pub scan: Scan,
 }
 
-/// The content of a file in the pause.
+/// The content that a file had during the pause.
 pub(crate) struct Content {
     scan: Scan,
     path: PathBuf,
     stored: Option<Stored>,
 }
 
-/// The unread part of a content.
+/// A reader for the remaining bytes of a [`Content`].
 pub(crate) struct Rest {
     content: Content,
     file: Arc<File>,
@@ -115,7 +115,7 @@ impl ReadSourceOpen for Content {
 }
 
 impl Content {
-    /// rustic skips a file that it cannot read. Without its error number, no failure of the store counts as a deleted file.
+    /// Records a read error as a gap, because rustic skips a file that it cannot read. Drops the errno, so that a failure of the store never counts as a deleted file.
     fn note(&self, error: &io::Error) -> io::Error {
         let error = io::Error::other(error.to_string());
         self.scan.note(&self.path, &error);

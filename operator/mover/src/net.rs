@@ -11,12 +11,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The wait for a TCP connection: room for two lost SYN packets.
+/// The timeout for a TCP connect, with room for two lost SYN packets.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause after a failed `accept`, so that a lack of descriptors does not take a whole core.
+/// The delay after a failed `accept`, so that a lack of file descriptors does not cause a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A bounded number of slots.
+/// A non-blocking semaphore with `limit` slots.
 pub(crate) struct Slots {
     taken: Arc<AtomicUsize>,
     limit: usize,

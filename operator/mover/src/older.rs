@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::gaps::Gaps;
 
-/// The copies that are kept for each reason other than the schedule.
+/// The maximum number of copies that are kept for each reason other than the schedule.
 const MAX_PINNED: usize = 3;
 
-/// The time for which a copy from before a removal is kept. Data that a user has deleted must go in the end.
+/// How long a `BeforeRemoval` copy is kept. Data that a user has deleted must eventually leave the store too.
 const REMOVAL_KEPT_FOR: Duration = Duration::from_hours(24 * 7);
 
 const HOUR: u64 = 3_600;
 
-/// `data.keep`.
+/// The retention rules of `data.keep`.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Retention {
@@ -28,9 +28,9 @@ pub(crate) struct Retention {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Reason {
     Schedule,
-    /// The next copy had less than half of its files.
+    /// The next copy had less than half as many files as this copy.
     BeforeRemoval,
-    /// A rejoin or a rewind has replaced its files. It may be their only copy, so it does not give way in a full store.
+    /// A rejoin or a rewind has replaced these files in the volumes. This may be their only copy, so it is not evicted from a full store.
     Replaced,
 }
 
@@ -38,7 +38,7 @@ pub(crate) enum Reason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Listed {
-    /// In seconds since 1970.
+    /// The time of the copy, in seconds since 1970.
     pub as_of: u64,
     pub files: u64,
     pub reason: Reason,
@@ -55,7 +55,7 @@ pub(crate) struct Older {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Withdrawn {
     pub copy: Older,
-    /// When it left the list, in seconds since 1970.
+    /// When the copy left the list of older copies, in seconds since 1970.
     pub since: u64,
 }
 
@@ -94,7 +94,7 @@ fn take_one(left: &mut usize) -> bool {
     had_one
 }
 
-/// Drops the oldest copy that may give way to a new copy. The copies of the schedule go first.
+/// Evicts the oldest evictable copy other than `needed`, to make room for a new copy. Copies with the reason `Schedule` are evicted first.
 pub(crate) fn give_way(older: &mut Vec<Older>, needed: Option<Id>) {
     let oldest = |reason| {
         older

@@ -1,4 +1,4 @@
-//! The settings of the workload, and the decisions of the ledger about these volumes. The operator puts each into the mover's Secret, beside the password.
+//! Reads a mover's orders: the workload's settings, and the ledger's decisions about its volumes. The operator writes each order as a key of the mover's Secret, beside the password.
 
 use std::{
     fs, io,
@@ -25,12 +25,12 @@ pub(crate) fn adopt(paths: &Paths) -> Option<u64> {
     read(paths, "adopt")?.trim().parse().ok()
 }
 
-/// Whether the workload has had data, so that volumes without a marker have lost it.
+/// Whether the workload has had data. If so, volumes without a marker have lost that data.
 pub(crate) fn expects_data(paths: &Paths) -> bool {
     read(paths, "expect").is_some()
 }
 
-/// The epoch at which the owner gave up the files of this follower, unless that order is the `used` order.
+/// Returns the epoch of the owner's order to discard this follower's files, or `None` if that epoch is `used`.
 pub(crate) fn unused_discard(paths: &Paths, used: Option<u64>) -> Option<u64> {
     let epoch = read(paths, "discard")?.trim().parse().ok();
     epoch.filter(|_| epoch != used)
@@ -46,19 +46,19 @@ pub(crate) fn pauses(paths: &Paths) -> bool {
     read(paths, "pause").is_some()
 }
 
-/// Whether a follower saves its files before it obeys the order to discard them of this epoch.
+/// Whether a follower saves its files before it carries out the discard order with the epoch `discard`.
 pub(crate) fn saves(paths: &Paths, discard: u64) -> bool {
     read(paths, "save").is_some_and(|epoch| epoch.trim().parse() == Ok(discard))
 }
 
-/// When a successor replaced this member, which was lost.
+/// Returns when another member took over as primary after this member was lost.
 pub(crate) fn replaced(paths: &Paths) -> Option<SystemTime> {
     SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(
         read(paths, "replaced")?.trim().parse().ok()?,
     ))
 }
 
-/// The older copies to keep. A setting that cannot be read is an error, so that it removes no copy.
+/// Returns the retention rules for older copies. An unreadable setting is an error, so that it causes no copy to be removed.
 pub(crate) fn retention(paths: &Paths) -> Result<Retention> {
     match fs::read(paths.secret_file.with_file_name("keep")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Retention::default()),

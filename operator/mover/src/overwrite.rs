@@ -1,4 +1,4 @@
-//! The proof that a follower needs before it overwrites its volumes: they hold nothing that the copy does not continue.
+//! The checks before a follower overwrites its volumes: the offered copy must descend from the data in the volumes.
 
 use std::{fmt, path::Path, time::SystemTime};
 
@@ -14,7 +14,7 @@ use crate::{
 #[derive(Clone, Copy)]
 pub(crate) struct Offer<'a> {
     pub position: &'a Position,
-    /// A primary of a release without markers names only its dataset.
+    /// Whether the primary sent a position. A primary of a release without markers sends only its dataset.
     pub has_history: bool,
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn check(volumes: &Path, offer: Offer<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The context of a refusal that an automatic rejoin does not overrule.
+/// The error context for a refusal to overwrite that only the owner can overrule, not an automatic rejoin.
 #[derive(Debug)]
 pub(crate) struct AwaitsOwner;
 
@@ -83,7 +83,7 @@ fn objection(volume: &Volume, offer: Offer<'_>) -> Option<&'static str> {
     }
 }
 
-/// Marks each copy that an application has used while no mover ran.
+/// Sets the marker to `Ahead` in each volume that an application has modified while no mover ran.
 pub(crate) fn mark_used_volumes(volumes: &Path) -> Result<()> {
     for volume in volume::list(volumes)? {
         if let Some(marker) = &volume.marker

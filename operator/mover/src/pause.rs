@@ -1,4 +1,4 @@
-//! Pauses the application. The mover and the fences of the application's pods share a node, and speak through two locks in the store.
+//! Pauses the application. The mover and the fences of the application's pods share a node, and communicate through two file locks in the store.
 //!
 //! The mover locks [`REQUEST`] while it wants the pause. Each fence holds [`RUNNING`] shared while its processes may run, so the mover's
 //! exclusive lock on that file proves that all of them have stopped. The kernel frees the locks of a mover that dies.
@@ -29,16 +29,16 @@ pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// After a pause the application runs this many times as long, so that it is stopped for at most a fifth of the time.
 const REST_FACTOR: u32 = 4;
 
-/// The same after one, two, three and more failed pauses in a row, which stop the application for nothing.
+/// The factors that replace `REST_FACTOR` after one, two, three and more consecutive failed pauses, which stop the application without producing a copy.
 const REST_FACTORS_WHILE_FAILING: [u32; 4] = [REST_FACTOR, 60, 180, 360];
 
-/// The part of its limit that the rehearsal of a pause may take. The rest is for stopping the processes and for the newest writes.
+/// The fraction of a pause's time limit that the dry run may take. The remainder is for stopping the processes and for the newest writes.
 const REHEARSED_SHARE: f32 = 0.8;
 
-/// The time between two looks of a request that waits for its turn.
+/// The poll interval of a request that waits for its turn to pause.
 const TURN_LOOKS_EVERY: Duration = Duration::from_millis(20);
 
-/// The time between two looks of a fence at the request.
+/// The interval at which a fence polls the lock on [`REQUEST`].
 const FENCE_LOOKS_EVERY: Duration = Duration::from_millis(20);
 const MOVER_LOOKS_EVERY: Duration = Duration::from_millis(1);
 
@@ -47,13 +47,13 @@ type Token = [u8; 8];
 
 /// The processes of one pod.
 pub trait Pausable {
-    /// Stops them, and returns whether all have stopped before `deadline`.
+    /// Stops the processes, and returns whether all of them stopped before `deadline`.
     fn stop(&self, deadline: Instant) -> bool;
-    /// Lets them run.
+    /// Resumes the processes.
     fn resume(&self);
 }
 
-/// The side of a fence. It ends each pause after ten seconds, whatever the mover does.
+/// Runs in a fence, and stops `pod` whenever the mover requests a pause. The fence ends each pause after ten seconds, whatever the mover does.
 pub fn obey_pauses(store: &Path, pod: &impl Pausable) -> ! {
     obey_pauses_up_to(MAX_PAUSE, store, pod)
 }
@@ -104,14 +104,14 @@ fn requested(request: &File) -> Option<Token> {
     }
 }
 
-/// Creates the files of the locks, so that a fence holds its lock from the application's start on.
+/// Creates the lock files, so that a fence can hold its lock from the start of the application.
 pub(crate) fn prepare(store: &Path) -> io::Result<()> {
     open(store, REQUEST)
         .and_then(|_| open(store, RUNNING))
         .map(drop)
 }
 
-/// The fences of all users read the file.
+/// Opens or creates a lock file. The file is world-readable, because a fence may run as any user.
 fn open(store: &Path, name: &str) -> io::Result<File> {
     let mut options = File::options();
     let file = options
@@ -143,18 +143,18 @@ impl Pause {
     }
 }
 
-/// The side of the mover. It makes one pause at a time.
+/// The mover's side of the protocol, which runs one pause at a time.
 pub(crate) struct Pauses {
     limit: Duration,
     last: Mutex<Option<Rest>>,
 }
 
-/// The time after a pause.
+/// The cooldown after a pause, during which no other pause begins.
 struct Rest {
     until: Instant,
     /// The reason why that pause gave no copy.
     failure: Option<Failure>,
-    /// The pauses in a row that have failed.
+    /// The number of consecutive failed pauses.
     failures: usize,
 }
 
@@ -169,7 +169,7 @@ impl Pauses {
         self.rest(self.last.lock())
     }
 
-    /// The same, unless the request is `given` a result meanwhile. Unless it `leads`, it only waits for the end of the pause that is under way.
+    /// Like [`Self::turn`], but returns early once `given` returns the result of another request's pause. If `leads` is false, waits only for the end of the current pause.
     pub(crate) fn turn_unless<T>(
         &self,
         given: impl Fn() -> Option<T>,
@@ -200,14 +200,14 @@ impl Pauses {
     }
 }
 
-/// The right to the next pause.
+/// The exclusive right to run the next pause.
 pub(crate) struct Turn<'a> {
     limit: Duration,
     last: MutexGuard<'a, Option<Rest>>,
 }
 
 impl Turn<'_> {
-    /// Runs `work` with its time limit before a pause. After a failure no pause begins, and the next rehearsal waits too.
+    /// Runs `work` as the dry run of a pause, and passes it the time limit. After a failure, no pause begins, and the next dry run waits for a cooldown too.
     pub(crate) fn rehearse(&mut self, work: impl FnOnce(Duration) -> Result<()>) -> Result<()> {
         let began = Instant::now();
         let outcome = work(self.limit.mul_f32(REHEARSED_SHARE)).context(NoMoment::Refused);
@@ -254,7 +254,7 @@ impl Turn<'_> {
     }
 }
 
-/// The application stays stopped until the returned files are closed.
+/// Requests a pause, and waits until all fences have stopped their pods. The application stays stopped until the returned files are closed.
 fn stop(store: &Path, pause: &Pause) -> Result<[File; 2]> {
     let (running, request) = (open(store, RUNNING)?, open(store, REQUEST)?);
     let token: Token = random()?;

@@ -37,17 +37,17 @@ use crate::{
     volume,
 };
 
-/// The followers that are served at once. Each takes the memory of several packs.
+/// The maximum number of followers that are served at once. Each follower takes the memory of several packs.
 const MAX_FOLLOWERS: usize = 10;
-/// The connections at once: the followers, and room for peers that never finish a handshake.
+/// The maximum number of open connections: the followers, and room for peers that never finish a handshake.
 const MAX_CONNECTIONS: usize = 64;
-/// The passes of one copy while files change or move under it. A further pass reads only the changed files.
+/// The maximum number of passes for one copy while files keep changing or moving. Each further pass reads only the changed files.
 const MAX_PASSES: usize = 4;
-/// The files that change during a pass of this length fit into a pause.
+/// If a first pass is shorter than this time, a pause can capture the files that changed during the pass.
 const SHORT_PASS: Duration = Duration::from_secs(30);
-/// A pass holds up to 1.7 KB for each entry of a directory. With a larger directory than this, the followers take turns.
+/// If a directory has more entries than this number, the primary serves one follower at a time. A pass holds up to 1.7 KB for each entry of a directory.
 const LARGE_DIRECTORY: usize = 50_000;
-/// The wait for a turn, so that a slow follower does not stop the copies of the others.
+/// The timeout for the lock `Served::turn`, so that a slow follower does not block the copies for the other followers.
 const TURN_PATIENCE: Duration = Duration::from_mins(2);
 
 /// A primary that serves followers until the process ends.
@@ -92,7 +92,7 @@ impl Primary {
             siblings,
             paths,
         });
-        // A pause names the cause if the files are missing.
+        // Ignore an error here: if the lock files are missing, the next pause reports the cause.
         _ = pause::prepare(&served.paths.store);
         let listener = TcpListener::bind(crate::listen::available(listen))
             .with_context(|| format!("cannot listen on {listen}"))?;
@@ -115,7 +115,7 @@ impl Primary {
         self.address
     }
 
-    /// Fails while a volume is not the volume that it took over, unless the owner has accepted the replacement.
+    /// Fails if a volume was replaced since the primary took it over, unless the owner has accepted the replacement.
     pub(crate) fn check(&self) -> Result<()> {
         let mut source = self.served.source.lock();
         if source.check().is_err() {
@@ -191,7 +191,7 @@ fn back_up(link: &Arc<Link>, served: &Served) -> Result<(Call, Gaps)> {
     Ok((complete, gaps))
 }
 
-/// One follower's request.
+/// The context for making the copy that one follower has requested.
 struct Copying<'a> {
     link: &'a Arc<Link>,
     request: &'a Request,
@@ -203,7 +203,7 @@ struct Made {
     snapshot: Id,
     tree: TreeId,
     gaps: Gaps,
-    /// The latest mtime, if each later write leaves a later mtime.
+    /// The latest mtime in the copy, if every later write is certain to set a later mtime.
     last_write: Option<SystemTime>,
 }
 
@@ -222,7 +222,7 @@ impl Copying<'_> {
         match snapshots {
             // The application has ended before the last copy of a handover.
             _ if self.request.is_last => self.live(),
-            // These files are then no older than the files of the other sets, which may refer to them.
+            // This mover cannot pause the writers of a shared set. It copies after the siblings have captured, so its files are no older than the files of the other sets, which may refer to them.
             _ if pauses && is_shared => {
                 part.meet(Step::Captured, || self.check_link())?;
                 self.live()
@@ -233,7 +233,7 @@ impl Copying<'_> {
         }
     }
 
-    /// Runs `capture` in a pause that ends only once all siblings have captured too, so that all sets are of one moment.
+    /// Runs `capture` in a pause that ends only once all siblings have captured too, so that all sets are copied at the same point in time.
     fn in_a_pause<T>(
         &self,
         mut part: Part<'_>,
@@ -273,7 +273,7 @@ impl Copying<'_> {
         }
     }
 
-    /// One pass over the directories that have changed since `parent`.
+    /// Makes one pass that sends the directories that have changed since the snapshot `parent`.
     fn send_changes(&self, parent: Option<Id>) -> Result<(Scanned, SnapshotFile)> {
         let Served {
             paths,
@@ -323,7 +323,7 @@ impl Copying<'_> {
         })
     }
 
-    /// With a `part`, the snapshots are taken in a pause.
+    /// Makes a copy from `VolumeSnapshot` objects. With a `part`, the snapshots are taken during a pause.
     fn of_snapshots(
         &self,
         snapshots: &Snapshots,
@@ -348,7 +348,7 @@ impl Copying<'_> {
         })
     }
 
-    /// Repeats a long pass, because the pause has to spool every file that has changed since the pass began.
+    /// Runs the first pass of a paused copy. Repeats a long pass, because the pause has to spool every file that has changed since the pass began.
     fn send_files_at_rest(&self) -> Result<(AtRest, Id)> {
         let (mut parent, mut passes) = (self.request.parent, 0);
         loop {

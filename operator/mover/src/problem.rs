@@ -6,7 +6,7 @@ use anyhow::{Result, anyhow};
 use rustic_core::RusticError;
 use serde::{Deserialize, Serialize};
 
-/// The length of a problem's message: it ends up in a condition of a Kubernetes object.
+/// The maximum length of a problem's message, which ends up in a condition of a Kubernetes object.
 const MAX_MESSAGE_CHARS: usize = 300;
 
 /// The cause of a failed copy. An error carries it as context: `error.downcast_ref::<Cause>()`.
@@ -45,14 +45,14 @@ impl fmt::Display for Cause {
     }
 }
 
-/// The primary could not get the files of one moment. The last copy of a handover needs neither method, so its follower can still take over.
+/// The primary could not make a point-in-time copy. The last copy of a handover needs neither a pause nor a snapshot, so the follower can still take over.
 #[derive(Debug)]
 pub(crate) enum NoMoment {
     Pause,
-    /// The rehearsal of a pause has failed.
+    /// The dry run of a pause has failed.
     Refused,
     Snapshot,
-    /// The message that a follower has received about either failure.
+    /// The message about a failed pause or snapshot that a follower has received from the primary.
     Reported(String),
 }
 
@@ -67,11 +67,11 @@ impl fmt::Display for NoMoment {
     }
 }
 
-/// A failure as a mover sends it.
+/// A failure in the form that one mover sends to another.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Failure {
     reason: String,
-    /// Older movers name this cause only at the start of `reason`.
+    /// Whether the error is a [`NoMoment`]. Older movers omit this field, and name that cause only at the start of `reason`.
     lacks_moment: Option<bool>,
 }
 
@@ -98,7 +98,7 @@ pub(crate) fn cause(error: &anyhow::Error) -> Option<Cause> {
     error.downcast_ref().copied()
 }
 
-/// Gives an error without a cause the cause `full` if space ran out, and `otherwise` if not.
+/// Adds a [`Cause`] to an error that has none: `full` if disk space ran out, and `otherwise` in all other cases.
 pub(crate) fn classify(error: anyhow::Error, full: Cause, otherwise: Cause) -> anyhow::Error {
     if cause(&error).is_some() {
         return error;
@@ -115,7 +115,7 @@ pub(crate) fn of_store(error: anyhow::Error) -> anyhow::Error {
     classify(error, Cause::StoreFull, Cause::StoreFailed)
 }
 
-/// An error of rustic on one line.
+/// Converts a rustic error to an error with a one-line message.
 #[allow(
     clippy::needless_pass_by_value,
     clippy::boxed_local,
@@ -135,7 +135,7 @@ pub(crate) fn contain<T>(step: impl FnOnce() -> Result<T>) -> Result<T> {
         .unwrap_or_else(|_| Err(anyhow!("the repository is malformed").context(Cause::Damaged)))
 }
 
-/// Cause, remedy and details on one bounded line.
+/// Formats the cause, the remedy and the details of `error` as one line of bounded length.
 pub(crate) fn message(error: &anyhow::Error) -> String {
     format!("{error:#}")
         .chars()

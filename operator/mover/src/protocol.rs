@@ -1,36 +1,35 @@
-//! The messages after the handshake. The primary offers, the follower requests, and then the primary uses the follower's
-//! repository, one call at a time. No call deletes or overwrites a file.
+//! The messages after the handshake. The primary sends an offer, the follower sends a request, and then the primary calls the follower's repository, one call at a time. No call deletes or overwrites a file.
 
 use rustic_core::{FileType, Id, repofile::MasterKey};
 use serde::{Deserialize, Serialize};
 
 use crate::{identity::Position, problem::Failure};
 
-/// A message of the primary.
+/// A message from the primary to a follower.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Call {
     Offer {
         dataset: Id,
-        /// A release without markers sends none.
+        /// `None` from a primary of a release without markers.
         #[serde(default)]
         position: Option<Position>,
     },
-    /// Answered with a JSON list of ids and sizes as the body.
+    /// Lists the repository's files of one kind. The reply's body is a JSON list of ids and sizes.
     List {
         kind: FileType,
     },
-    /// Answered with the bytes as the body.
+    /// Reads a repository file, or a range of it. The reply's body has the bytes.
     Read {
         kind: FileType,
         id: Id,
         range: Option<Range>,
     },
-    /// Has the file as its body.
+    /// Writes a repository file. The call's body has the content.
     Write {
         kind: FileType,
         id: Id,
     },
-    /// The snapshot contains every file, except the gaps that the body names in JSON.
+    /// Ends the transfer. The snapshot contains every file except the gaps, which the call's body lists in JSON.
     Complete {
         snapshot: Id,
         #[serde(default)]
@@ -54,10 +53,10 @@ pub(crate) struct Request {
     /// Whether this is the last copy of a handover, which must have no gap.
     #[serde(default)]
     pub is_last: bool,
-    /// Whether the follower reads the gaps of a copy. A release without markers would delete the files that the copy lacks.
+    /// Whether the follower understands the gaps of a copy. A release without markers would delete the files that the copy lacks.
     #[serde(default)]
     pub keeps_gaps: bool,
-    /// The round for which the follower's other movers ask their primaries too.
+    /// The id of the round in which the follower's siblings also request copies from their primaries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round: Option<Id>,
 }

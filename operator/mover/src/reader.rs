@@ -14,11 +14,11 @@ use crate::store::CHUNK_BYTES;
 
 /// Two ticks of the kernel's clock at 100 Hz. A second write within a tick leaves the ctime as it is.
 const FINE_TICK: SignedDuration = SignedDuration::from_millis(20);
-/// The same for file systems that keep whole seconds.
+/// The tick for file systems whose timestamps have whole seconds.
 const COARSE_TICK: SignedDuration = SignedDuration::from_secs(2);
-/// A file that changed this recently is likely to change again, so its bytes are hashed for a second read.
+/// A file that changed this recently is likely to change again, so its bytes are hashed for comparison with a second read.
 const RECENT: Duration = Duration::from_secs(30);
-/// The growth during a read, so that a file that grows faster than it is read has an end.
+/// The maximum growth of a file during a read, so that the read ends even if the file grows faster than it is read.
 const MAX_GROWTH_BYTES: u64 = 256 << 20;
 
 pub(crate) fn ctime(found: &Metadata) -> Timestamp {
@@ -26,7 +26,7 @@ pub(crate) fn ctime(found: &Metadata) -> Timestamp {
     Timestamp::new(found.ctime(), nanoseconds).unwrap_or_default()
 }
 
-/// Whether the next write is certain to change this time of a file.
+/// Whether the next write to a file is certain to change its timestamp `time`.
 pub(crate) fn is_settled(time: Timestamp, now: Timestamp) -> bool {
     let tick = if time.subsec_nanosecond() == 0 {
         COARSE_TICK
@@ -54,7 +54,7 @@ pub(crate) struct Reader {
     size: u64,
     /// The ctime before the read; `None` if a write may leave it unchanged.
     ctime: Option<Timestamp>,
-    /// It guards against accidents only, since the application owns the bytes.
+    /// The hash of the bytes read so far. It need not be cryptographic, since the application owns the bytes.
     hash: Option<Box<XxHash3_128>>,
     offset: u64,
     has_ended: bool,
@@ -62,8 +62,7 @@ pub(crate) struct Reader {
 
 impl Reader {
     pub(crate) fn new(file: File, size: u64) -> io::Result<Self> {
-        // A write through `mmap` to a dirty page changes no time. After the sync, the next write does. A file system that cannot
-        // sync has no such pages.
+        // A write through `mmap` to a dirty page changes no timestamp. After the sync, the next write changes the timestamps. A file system that cannot sync has no dirty pages.
         _ = file.sync_data();
         let (ctime, now) = (ctime(&file.metadata()?), Timestamp::now());
         await_writes(&file);
@@ -127,7 +126,7 @@ impl Read for Reader {
     }
 }
 
-/// Waits for a `write` that is under way: it changed the ctime before its first byte, and it holds the lock that this seek takes.
+/// Waits for a `write` call that is in progress. Such a call changed the ctime before its first byte, and holds the lock that this seek takes.
 fn await_writes(file: &File) {
     _ = rustix::fs::seek(file, rustix::fs::SeekFrom::Data(0));
 }

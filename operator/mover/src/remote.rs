@@ -16,7 +16,7 @@ use crate::{
     store::{Target, archive},
 };
 
-/// The wait for a living follower's answer: a write and an fsync on a disk that stalls.
+/// The timeout for the reply of a follower that still sends keepalives. It allows for a write and an fsync on a stalling disk.
 pub(crate) const REPLY_PATIENCE: Duration = Duration::from_mins(2);
 
 /// Backs the `files` below `volumes` up into the repository of the follower that has sent `request`.
@@ -33,7 +33,7 @@ where
     archive(&open(link, request)?, files, parent, volumes)
 }
 
-/// The repository of the follower that has sent `request`.
+/// Opens the repository of the follower that has sent `request`.
 pub(crate) fn open(link: &Arc<Link>, request: &Request) -> Result<Target> {
     backend::repository(Remote {
         caches: true,
@@ -46,9 +46,9 @@ pub(crate) fn open(link: &Arc<Link>, request: &Request) -> Result<Target> {
 
 pub(crate) struct Remote {
     link: Arc<Link>,
-    /// Whether every call so far had its reply. The lock gives each call the link until its reply.
+    /// Whether every call so far has received its reply. The lock gives each call exclusive use of the link until the reply arrives.
     in_step: Mutex<bool>,
-    /// Whether it reads no data, and so keeps all that it reads of the index and the packs.
+    /// Whether reads of index files and packs are cached. It is set for a caller that reads only trees from the packs, and no file contents.
     caches: bool,
 }
 

@@ -31,11 +31,11 @@ use crate::{
     tree,
 };
 
-/// The permissions of the owner that changing a directory and changing a file need.
+/// The owner's permission bits that are needed to change a directory, and to change a file.
 const DIRECTORY_ACCESS: u32 = 0o700;
 const FILE_ACCESS: u32 = 0o600;
 
-/// Leaves room for a name within the 4,096 bytes that a path may have.
+/// The maximum length of a directory's path. It leaves room for a name within the 4,096 bytes that a path may have.
 const MAX_PATH_BYTES: usize = 3 << 10;
 
 /// A snapshot that the volumes equal now.
@@ -48,7 +48,7 @@ pub(crate) struct Base<'a> {
 }
 
 /// Restores and syncs a snapshot. Without a `base`, every file is read and compared.
-/// The entries in `gaps` stay as they are. Returns these gaps, with the entries that this file system does not take.
+/// The entries in `gaps` stay as they are. Returns these gaps, plus the entries that this file system rejects.
 pub(crate) fn restore(
     repository: &Indexed,
     snapshot: Id,
@@ -70,7 +70,7 @@ pub(crate) fn restore(
             .map_err(|error| problem::classify(error, Cause::VolumeFull, Cause::VolumeFailed))
     };
     match pass(base, false) {
-        // The room may be taken by files that the walk would have removed later.
+        // Files that the walk would have removed later may occupy the space, so free the space first and retry.
         Err(error) if problem::cause(&error) == Some(Cause::VolumeFull) => {
             pass(None, true).and_then(|_| pass(None, false))
         }
@@ -81,9 +81,9 @@ pub(crate) fn restore(
 /// An entry of a volume.
 #[derive(Clone)]
 struct Place {
-    /// Its path from the directory of the volumes, which may be too long for the kernel.
+    /// The entry's path relative to the directory of the volumes, which may be too long for the kernel.
     name: PathBuf,
-    /// A path that reaches it while `anchor` is open.
+    /// A path to the entry that is valid while `anchor` is open.
     path: PathBuf,
     anchor: Option<Rc<File>>,
 }
@@ -97,7 +97,7 @@ impl Place {
         }
     }
 
-    /// This directory by a path that is short enough for its entries.
+    /// Returns this directory with a path that is short enough to append the names of its entries.
     fn shortened(&self) -> io::Result<Self> {
         if self.path.as_os_str().len() <= MAX_PATH_BYTES {
             return Ok(self.clone());
@@ -115,12 +115,12 @@ impl Place {
 struct Walk<'a> {
     repository: &'a Indexed,
     base: Option<Base<'a>>,
-    /// The walk frees room and writes nothing.
+    /// Whether the walk only frees space, by removing and truncating files.
     only_shrink: bool,
     gaps: Gaps,
-    /// The first place and the content of each inode of the primary that has several names.
+    /// For each inode of the primary with several hard links: the first restored entry, and its chunks.
     links: BTreeMap<Inode, (Place, Vec<DataId>)>,
-    /// The local inodes with several names that already serve a file of the copy.
+    /// The local inodes with several hard links that already hold a file of the copy.
     kept: BTreeSet<Inode>,
 }
 

@@ -17,7 +17,7 @@ use crate::{
 
 const NOT_REWOUND: &str = "the volumes are not rewound; start them as they are with `kubectl hanse promote WORKLOAD MEMBER`";
 
-/// The time in which the movers of one member begin to save their files for one order. A rewind names the time of the first mover.
+/// The time span within which all movers of one member begin to save their files for one order. A rewind order names only the time of the first mover's copy.
 const SAVED_WITHIN_SECONDS: u64 = 600;
 
 /// The owner's order to start with an older copy.
@@ -38,7 +38,7 @@ impl Rewind {
     }
 }
 
-/// Saves the files in the volumes as an older copy, because the owner's order of `epoch` is about to replace them. It saves them once.
+/// Saves the files in the volumes as an older copy, because the owner's order of `epoch` is about to replace them. The files are saved only once for each order.
 pub(crate) fn save_volumes(store: &mut Store, volumes: &Path, epoch: u64) -> Result<()> {
     if store.state().saved == Some(epoch) || !volume::has_files(volumes)? {
         return Ok(());
@@ -100,8 +100,7 @@ fn record(store: &mut Store, copy: Older, epoch: u64) -> Result<()> {
     })
 }
 
-/// Whether an order is not meant for volumes with a new store: they have served since, or they belong to a set that is newer than the
-/// order, and never were a copy.
+/// Whether volumes with a new store must ignore a rewind order. Either the volumes have served as a primary's since the order, or they belong to a set that is newer than the order and never held a copy.
 fn are_past_the_order(volumes: &Path) -> Result<bool> {
     let volumes = volume::list(volumes)?;
     let markers: Vec<_> = volumes
@@ -114,8 +113,7 @@ fn are_past_the_order(volumes: &Path) -> Result<bool> {
             .any(|marker| marker.content == Content::Ahead))
 }
 
-/// Makes the volumes equal to an older copy, unless this order was carried out. The volumes keep their position, and the
-/// store keeps their files.
+/// Restores an older copy into the volumes, unless `order` was already carried out. The volumes keep their position, and the store keeps the replaced files.
 pub(crate) fn rewind(paths: &Paths, order: Rewind) -> Result<()> {
     let mut store = Store::open(&paths.store)?;
     if store.state().rewound == Some(order.epoch) {

@@ -1,4 +1,4 @@
-//! The role of a mover that keeps its pod. A new pod could get another node, and would have to attach its disks again.
+//! Changes a mover's role without replacing its pod. A new pod could be scheduled to another node, and would have to attach its disks again.
 
 use std::{
     env,
@@ -15,13 +15,13 @@ use anyhow::{Context, Result, ensure};
 
 use crate::{Paths, Role, disk, orders};
 
-/// A failover waits for this look.
+/// The interval at which the mover polls its Secret for a new role. This delay adds to a failover.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The file in the store that a follower keeps locked.
 const FOLLOWS: &str = "follows";
 
-/// The orders that hold for the whole life of a process.
+/// The orders in the Secret that are fixed for the lifetime of a process. A change restarts the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Assignment {
     pub(crate) role: Option<Role>,
@@ -37,14 +37,14 @@ impl Assignment {
         }
     }
 
-    /// Whether the Secret has other orders now. A Secret without a role cannot be read, and changes nothing.
+    /// Whether the orders in the Secret have changed. A Secret without a role counts as unreadable, and so as unchanged.
     pub(crate) fn is_outdated(self, paths: &Paths) -> bool {
         let ordered = Self::read(paths);
         ordered.role.is_some() && ordered != self
     }
 }
 
-/// Starts this program anew once the Secret has another assignment. The next start finishes an interrupted restore.
+/// Re-executes this program once the assignment in the Secret changes. The new process finishes an interrupted restore.
 pub(crate) fn await_change(paths: &Paths, assignment: Assignment) -> ! {
     while !assignment.is_outdated(paths) {
         thread::sleep(LOOK_EVERY);
@@ -68,7 +68,7 @@ pub(crate) fn lock_as_follower(store: &Path) -> Result<File> {
     lock().context("a mover needs a store whose file system has locks")
 }
 
-/// Fails while a mover with this store is a follower.
+/// Fails while a mover that uses this store runs as a follower.
 pub(crate) fn check_no_follower(store: &Path) -> Result<()> {
     let locked = File::open(store.join(FOLLOWS)).map(|file| file.try_lock_shared());
     ensure!(

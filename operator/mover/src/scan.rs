@@ -1,5 +1,5 @@
 //! The primary's volumes as a source for rustic. The application changes them meanwhile, so each entry is opened relative to its
-//! directory and never through a symlink, and is described by its descriptor.
+//! directory and never through a symlink, and its metadata is read from the file descriptor.
 
 use std::{
     collections::BTreeSet,
@@ -37,14 +37,14 @@ use crate::{
     xattrs,
 };
 
-/// The searches for missed files in a tree that is changing. A file can move past a search as it moved past the scan.
+/// The number of searches for missed files in a tree that is changing. A file that moves can escape a search as it escaped the scan.
 const BUSY_SEARCHES: usize = 3;
 
 /// One pass over the volumes. rustic skips unreadable files, so the scan notes them itself.
 #[derive(Clone)]
 pub(crate) struct Scan {
     volumes: Arc<Path>,
-    /// The follower, unless the copy goes into the own store.
+    /// The connection to the follower; `None` if the copy goes into this mover's own store.
     link: Option<Arc<Link>>,
     start: SystemTime,
     /// `None` if the pass visits every entry.
@@ -66,11 +66,11 @@ struct Found {
 /// The result of a pass.
 pub(crate) struct Scanned {
     pub gaps: Gaps,
-    /// No entry has a later mtime.
+    /// The latest mtime of all entries.
     pub newest: SystemTime,
     /// Whether nothing was modified during the pass, so that each later write leaves a later mtime.
     pub was_quiet: bool,
-    /// Whether an entry vanished. Its successor may have come too late for the pass, as when checkpoints rotate.
+    /// Whether an entry vanished during the pass. The entry that replaces it may have appeared too late for the pass, as when checkpoints rotate.
     pub has_lost_entry: bool,
 }
 
@@ -103,7 +103,7 @@ impl Scan {
         self.link.as_ref().is_some_and(|link| link.is_broken())
     }
 
-    /// Fails if the scan has lost a volume or its follower.
+    /// Takes the results of the scan. Fails if a volume was unreadable or the follower has disconnected.
     fn take_findings(&self) -> Result<Found> {
         ensure!(!self.has_lost_follower(), "the follower is gone");
         let found = std::mem::take(&mut *self.found.lock());
@@ -113,12 +113,12 @@ impl Scan {
         Ok(found)
     }
 
-    /// Ends a pass over volumes in which nothing has moved.
+    /// Ends a pass and returns its gaps, without searching for files that moved during the pass.
     pub(crate) fn gaps(&self) -> Result<Gaps> {
         Ok(self.take_findings()?.gaps)
     }
 
-    /// Ends the pass, and looks for files that moved past it.
+    /// Ends the pass, and searches for files that the pass missed because they moved.
     pub(crate) fn finish(&self) -> Result<Scanned> {
         let mut found = self.take_findings()?;
         let (newest, start) = (found.newest.unwrap_or_default(), self.start.try_into()?);
@@ -268,7 +268,7 @@ impl Walk {
         }))
     }
 
-    /// Opens a file or a directory. Its name may lead to another entry by now, so only the descriptor counts.
+    /// Opens a file or a directory. The name may refer to another entry by now, so all metadata comes from the file descriptor.
     fn open(
         &mut self,
         directory: &File,
@@ -353,7 +353,7 @@ fn node(name: &OsStr, kind: NodeType, stat: &Stat) -> Node {
 fn file_node(name: &OsStr, found: &fs::Metadata, stat: &Stat) -> Node {
     let mut node = node(name, NodeType::File, stat);
     let (ctime, now) = (reader::ctime(found), Timestamp::now());
-    // A file that may change again within its tick gets another time, so that the next copy reads it.
+    // A second write within the same clock tick would not change the ctime. Recording a different ctime makes the next copy read the file.
     node.meta.ctime = Some(if reader::is_settled(ctime, now) {
         ctime
     } else {
@@ -386,7 +386,7 @@ impl ReadSourceOpen for Unread {
     }
 }
 
-/// A file whose errors become gaps of the scan.
+/// A file reader that records its errors as gaps of the scan.
 pub(crate) struct Reading {
     scan: Scan,
     path: PathBuf,

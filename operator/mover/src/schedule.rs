@@ -29,7 +29,7 @@ use crate::{
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// The longest wait after a failure, so that a returning primary is noticed soon.
 const MAX_RETRY: Duration = Duration::from_secs(10);
-/// The time between two starts, so that requests cannot keep a primary scanning.
+/// The minimum time between the starts of two copies, so that requests cannot keep a primary scanning.
 const MIN_SPACING: Duration = Duration::from_millis(250);
 /// The time between two checks of the markers, which is the period of the mover's readiness probe.
 pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -37,7 +37,7 @@ pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The time between two probes of the primary.
 const PROBE_EVERY: Duration = Duration::from_secs(2);
 
-/// Notes when the primary last answered. Its cluster then lives, whatever its operators do, and copies may be minutes apart.
+/// Probes the primary forever, and records when it last answered. An answer shows that the primary's cluster is alive, whatever its operators do. Copies cannot show that in time, because they may be minutes apart.
 pub(crate) fn probe(source: &str, secret_file: &Path, status: &Mutex<Status>) -> ! {
     let attempt = || handshake::probe(&net::dial(source)?, &handshake::read_secret(secret_file)?);
     loop {
@@ -88,13 +88,13 @@ pub(crate) fn serve(
     }
 }
 
-/// Makes the volumes of a former follower the same copy as its siblings' volumes, before the application starts on them.
+/// Finishes a former follower's staged round, so that its volumes hold the same copy as its siblings' volumes before the application starts.
 pub(crate) fn finish_round(paths: &Paths, siblings: &Siblings) -> Result<()> {
     if state::load(&paths.store)?.staged.is_none() {
         return Ok(());
     }
     let mut follower = Follower::open(paths.clone(), "")?;
-    // The check of the volumes refuses a restore that stays unfinished.
+    // Ignore an error here: the primary's check of the volumes rejects an unfinished restore.
     _ = follower.resume();
     let settled = follower.settle(siblings);
     settled.or_else(|error| {
@@ -106,7 +106,7 @@ pub(crate) fn finish_round(paths: &Paths, siblings: &Siblings) -> Result<()> {
     })
 }
 
-/// One attempt, with the handover that it is for. `None` while the first sibling begins no round.
+/// Attempts one copy. Returns the result with the epoch of the handover that the copy is for, or `None` if the first mover has begun no round.
 fn copy(
     follower: &mut Follower,
     siblings: Option<&Siblings>,
@@ -132,7 +132,7 @@ fn copy(
     })
 }
 
-/// Copies once per interval and at each request. Among siblings, the first mover keeps the time for all.
+/// Copies once per interval and at each request. Among siblings, only the first mover schedules the copies.
 pub(crate) fn follow(
     mut follower: Follower,
     siblings: Option<&Siblings>,
@@ -144,7 +144,7 @@ pub(crate) fn follow(
     publish(&follower, &resumed, status);
     let mut retry = FIRST_RETRY;
     loop {
-        // This copy serves every request so far.
+        // This copy satisfies all requests so far.
         _ = requests.try_recv();
         let start = Instant::now();
         let Some((outcome, handover)) = copy(&mut follower, siblings, status) else {
@@ -171,7 +171,7 @@ pub(crate) fn follow(
             .as_ref()
             .map_err(anyhow::Error::downcast_ref::<Gaps>)
         {
-            // A busy file may soon be at rest. Each attempt reads it whole, so the waits grow up to the interval.
+            // A file that kept changing may soon be at rest. Each attempt reads the whole file, so the backoff grows up to the interval.
             Err(Some(gaps)) if gaps.is_busy => retry.max(start.elapsed()).min(rest),
             // Each attempt stops the application, or takes a snapshot, of which a provider allows only a few in an hour.
             Err(None)
@@ -194,7 +194,7 @@ pub(crate) fn follow(
     }
 }
 
-/// The time until all followers of `source` begin their next copy, so that one pause serves them all. Other sources have other times.
+/// The time until all followers of `source` begin their next copy, so that one pause serves them all. A hash of `source` offsets the time, so that different primaries pause at different times.
 pub(crate) fn until_common_start(source: &str, interval: Duration, now: SystemTime) -> Duration {
     let since_1970 = now
         .duration_since(SystemTime::UNIX_EPOCH)
@@ -224,7 +224,7 @@ fn await_turn(
     }
 }
 
-/// Returns whether a volume has lost the copy that the status had.
+/// Clears the copy's age in the status if the volumes no longer hold a copy. Returns whether it cleared the age.
 fn forget_lost_copy(follower: &Follower, status: &Mutex<Status>) -> bool {
     follower.as_of().is_none() && status.lock().age.take().is_some()
 }
@@ -242,7 +242,7 @@ fn publish(follower: &Follower, outcome: &Result<()>, status: &Mutex<Status>) {
             || gaps.is_some_and(|gaps| gaps.is_busy) && !follower.lacks_unreadable_file();
         status.has_diverged = match error.and_then(problem::cause) {
             Some(Cause::OtherDataset) => true,
-            // Without an offer, the last answer holds.
+            // An unreachable primary makes no offer, so keep the previous value.
             Some(Cause::Unreachable) => status.has_diverged,
             _ => false,
         };

@@ -1,9 +1,9 @@
-//! The movers of one member, each with its own set of volumes. Together they make one copy in each *round*.
+//! Coordinates the *siblings*: the movers of one member, each with its own set of volumes. Together they make one copy in each *round*, and each mover's share of that copy is its *part*.
 //!
 //! The first mover of a follower begins a round in all its siblings, and each of them asks its own primary for that round. The primary's
 //! movers pause the application together. The follower's movers restore their parts only once all parts are in their stores.
 //!
-//! No mover decides for another. Each mover notes its own [`Step`], and asks the others for theirs.
+//! No mover decides for another mover. Each mover records its own [`Step`], and polls its siblings for their steps.
 
 use std::{
     collections::VecDeque,
@@ -26,16 +26,16 @@ use crate::{
     state::{self, Round, Step},
 };
 
-/// Each of 32 siblings has a connection for each of the primary's ten followers.
+/// The maximum number of open connections: each of 32 siblings has a connection for each of the primary's ten followers.
 const MAX_CONNECTIONS: usize = 400;
 
-/// The rounds whose progress a mover remembers: a few for each follower.
+/// The number of rounds whose progress a mover remembers: a few for each follower.
 const REMEMBERED_ROUNDS: usize = 64;
 
-/// A mover answers a question after this time, also if the awaited state has not come.
+/// The long-poll timeout: a mover answers a question after this time, even if it has not reached the awaited state.
 const ANSWER_AFTER: Duration = Duration::from_millis(500);
 
-/// The wait for an answer, and for the next question.
+/// The timeout for a sibling's answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The time from the start of a round until each of the primary's movers has its request: a connection and a handshake may take 5 s each.
@@ -45,20 +45,20 @@ const JOINS_WITHIN: Duration = Duration::from_secs(15);
 enum Progress {
     Absent,
     At(Step),
-    /// The round has got the moment of the pause that this other round has led.
+    /// The round shares the pause of the round with this id.
     RidesWith(Id),
     Failed(Failure),
 }
 
 #[derive(Serialize, Deserialize)]
 enum Question {
-    /// Answered with whether the mover is a follower that waits for a round.
+    /// Asks whether the mover is a follower that waits for a round.
     IsIdle,
-    /// Answered with whether the mover takes part.
+    /// Asks the mover to join the round. The answer says whether the mover joined.
     Begin(Round),
-    /// Answered with the mover's [`Progress`], at once if it has reached the step.
+    /// Asks for the mover's [`Progress`] in a round. The mover answers at once if it has reached the step.
     Progress(Id, Step),
-    /// Answered with a [`Recollection`] of the mover at this address.
+    /// Asks for the mover's [`Recollection`] of the sibling with this address.
     Recall(String),
 }
 
@@ -66,15 +66,15 @@ enum Question {
 struct Recollection {
     /// Whether the answering mover's volumes have the workload's data.
     has_data: bool,
-    /// Whether the other mover had a part in the last copy.
+    /// Whether the sibling in the question took part in the last copy.
     had_part: bool,
 }
 
 /// The final result of a follower's round.
 pub(crate) enum Verdict {
-    /// Each mover has its part, and has come at most as far as this step.
+    /// Every mover has stored its part. The value is the highest step of any mover.
     Complete(Step),
-    /// A mover will never have its part.
+    /// The round has failed: a mover will never store its part.
     Void(anyhow::Error),
 }
 
@@ -99,11 +99,11 @@ impl Board {
     }
 }
 
-/// This mover among its siblings.
+/// This mover's state for the coordination with its siblings.
 pub(crate) struct Siblings {
     /// This mover's address.
     own: String,
-    /// Whether pods on several nodes write to its volumes, so that it cannot pause them.
+    /// Whether pods on several nodes write to this mover's volumes, so that the mover cannot pause those pods.
     pub is_shared: bool,
     paths: Paths,
     board: Mutex<Board>,
@@ -111,7 +111,7 @@ pub(crate) struct Siblings {
 }
 
 impl Siblings {
-    /// Answers the siblings in the background.
+    /// Starts a thread that answers the siblings' questions.
     pub(crate) fn start(
         own: String,
         is_shared: bool,
@@ -163,7 +163,7 @@ impl Siblings {
         self.changed.notify_all();
     }
 
-    /// Tells the siblings the cause, so that they all report it.
+    /// Marks the round as failed with `error`, so that all siblings report the same cause.
     pub(crate) fn fail(&self, round: Id, error: &anyhow::Error) {
         self.board
             .lock()
@@ -171,7 +171,7 @@ impl Siblings {
         self.changed.notify_all();
     }
 
-    /// Begins a round in all siblings, once they have finished the last round. `handover` is asked only then.
+    /// Begins a round in all siblings, once they have finished the last round. `handover` is called only then.
     pub(crate) fn begin(&self, handover: impl FnOnce() -> Option<u64>) -> Result<Round> {
         let movers = self.all()?;
         let mut others = self.others(&movers);
@@ -207,9 +207,9 @@ impl Siblings {
         board.next.take()
     }
 
-    /// Whether all movers of a follower have stored their parts. An error means that a mover has not answered.
+    /// Waits for the outcome of a round: whether all movers of this follower have stored their parts. An error means that a mover has not answered.
     ///
-    /// The first mover is asked first. It stores its part only after it has begun the round in all others, so their absence is final.
+    /// The first mover is asked first. It stores its part only after it has begun the round in all other movers, so a later `Absent` from another mover is final.
     pub(crate) fn verdict(&self, round: &Round) -> Result<Verdict> {
         let (current, mut movers) = (self.all()?, round.movers.clone());
         movers.retain(|mover| current.contains(mover));
@@ -232,7 +232,7 @@ impl Siblings {
         Ok(Verdict::Complete(furthest))
     }
 
-    /// Whether the workload has got this set since its last copy, so that the set has lost no data by being empty.
+    /// Whether this set of volumes was added to the workload after its last copy. Empty volumes of a new set do not mean that data was lost.
     pub(crate) fn is_new_set(&self) -> Result<bool> {
         let mut has_data = false;
         for mut other in self.others(&self.all()?) {
@@ -265,7 +265,7 @@ impl Siblings {
         let session = handshake::as_primary(&stream, &secret)?;
         let link = Link::new(stream, session)?;
         loop {
-            // A sibling asks again after it has sent all its files. The link notices a sibling that is gone.
+            // The timeout is long, because a sibling asks again only after it has sent all its files. The link's keepalives detect a sibling that is gone.
             match link.receive(crate::transfer::CALL_PATIENCE)?.0 {
                 Question::IsIdle => link.send(&self.await_idle(), &[])?,
                 Question::Begin(round) => link.send(&self.accept(round), &[])?,
@@ -320,7 +320,7 @@ impl Siblings {
     }
 }
 
-/// Another mover of this member. The connection lasts, so that a pause waits for no handshake.
+/// Another mover of this member. The connection is kept open, so that a pause waits for no handshake.
 pub(crate) struct Sibling<'a> {
     address: String,
     paths: &'a Paths,
@@ -349,7 +349,7 @@ impl Sibling<'_> {
             self.link = Some(link);
             anyhow::Ok(answer)
         };
-        // The causes of a handshake would speak of the primary.
+        // Keep only the root cause, because the messages of the handshake's `Cause` values refer to the primary.
         exchange().map_err(|error| {
             let cause = problem::message(&anyhow::anyhow!(error.root_cause().to_string()));
             anyhow::anyhow!(
@@ -360,7 +360,7 @@ impl Sibling<'_> {
     }
 }
 
-/// The part of one of the primary's movers in a round. Without siblings, it waits for nothing.
+/// The participation of one of the primary's movers in a round. For a mover without siblings, the methods never wait.
 #[derive(Default)]
 pub(crate) struct Part<'a> {
     round: Option<(&'a Siblings, Id, Instant)>,
@@ -376,7 +376,7 @@ impl<'a> Part<'a> {
         })
     }
 
-    /// Notes that this mover has reached `step`, and waits until all siblings have. `go_on` may end the wait.
+    /// A barrier: records that this mover has reached `step`, and waits until all siblings have reached it. An error from `go_on` aborts the wait.
     pub(crate) fn meet(&mut self, step: Step, go_on: impl Fn() -> Result<()>) -> Result<()> {
         if let Some((siblings, round, _)) = self.round {
             siblings.reach(round, step);
@@ -389,8 +389,7 @@ impl<'a> Part<'a> {
         self.others.is_empty() || self.round.is_none_or(|(siblings, ..)| siblings.is_first())
     }
 
-    /// Waits until the first mover is ready to pause, so that two followers' rounds never wait for each other. Returns the other round whose
-    /// pause this round has got instead.
+    /// Waits until the first mover is ready to pause, so that the rounds of two followers never deadlock. If this round shares the pause of another round instead, returns that round's id.
     pub(crate) fn await_first(&mut self, go_on: impl Fn() -> Result<()>) -> Result<Option<Id>> {
         if self.is_first() {
             return Ok(None);
@@ -398,7 +397,7 @@ impl<'a> Part<'a> {
         self.await_step(0, Step::Ready, &go_on)
     }
 
-    /// In the first mover, tells the siblings that the round `rider` has got the moment of this round.
+    /// In the first mover, tells the siblings that the round `rider` shares the pause of this round.
     pub(crate) fn take_along(&self, rider: Option<Id>) {
         if let Some(((siblings, leader, _), rider)) =
             self.round.zip(rider).filter(|_| self.is_first())

@@ -1,8 +1,6 @@
 //! A copy from a `VolumeSnapshot` (`data.consistency: Snapshot`).
 //!
-//! The primary lists an order for each follower's request. The operator takes a snapshot, starts a [`reader`] on a claim from it, and
-//! answers with the reader's address. The primary then relays the calls between the reader and the follower. With several claims, the
-//! application is paused until the operator says that the storage has cut all snapshots.
+//! The primary publishes an order for each follower's request. The operator takes a snapshot, starts a [`reader`] on a claim restored from the snapshot, and answers with the reader's address. The primary then relays the calls between the reader and the follower. With several claims, the application is paused until the operator reports that the storage has cut all snapshots, which fixes their content.
 
 pub(crate) mod reader;
 
@@ -46,7 +44,7 @@ pub struct SnapshotOrder {
     pub id: u32,
     /// The time since the follower's request.
     pub age: Duration,
-    /// Whether the order has a reader, which must stay.
+    /// Whether the operator has answered the order. The reader of an answered order must keep running.
     pub is_answered: bool,
 }
 
@@ -63,12 +61,12 @@ pub(crate) struct Snapshots {
 
 struct Listed {
     since: Instant,
-    /// Whether the content of its snapshots is fixed.
+    /// Whether the storage has cut the order's snapshots, so that their content is fixed.
     is_cut: bool,
     answer: Option<SnapshotAnswer>,
 }
 
-/// Dropping an order lets the operator delete its objects.
+/// A pending order for snapshots. Dropping it lets the operator delete the order's Kubernetes objects.
 pub(crate) struct Order<'a> {
     snapshots: &'a Snapshots,
     id: u32,
@@ -122,13 +120,13 @@ impl Snapshots {
 }
 
 impl Order<'_> {
-    /// Waits until the snapshots are cut, or have failed. `go_on` may end the wait.
+    /// Waits until the snapshots are cut, or have failed. An error from `go_on` aborts the wait.
     pub(crate) fn await_cut(&self, go_on: impl Fn() -> Result<()>) -> Result<()> {
         let cut = self.wait(|listed| listed.is_cut.then_some(()), go_on);
         cut.context("the storage has not cut the snapshots; use `data.consistency: Paused` if it is always this slow")
     }
 
-    /// Has a reader of the snapshots make the copy that `follower` has requested.
+    /// Makes the copy that `follower` has requested, by relaying between the follower and the reader of the snapshots.
     pub(crate) fn copy(
         &self,
         paths: &Paths,
@@ -173,7 +171,7 @@ impl Order<'_> {
     }
 }
 
-/// The snapshot of a block device lacks the writes that are only in the node's cache.
+/// Syncs the volumes, because the snapshot of a block device lacks the writes that are only in the node's page cache.
 fn sync(volumes: &Path) -> Result<()> {
     for volume in volume::list(volumes)? {
         rustix::fs::syncfs(File::open(volumes.join(volume.name))?)?;

@@ -20,7 +20,7 @@ pub(crate) struct Source {
     paths: Paths,
     store: Store,
     identity: Identity,
-    /// The branch of this process. It enters the history with its first copy.
+    /// The id of this process's branch. The branch is added to the position with the process's first copy.
     branch: u32,
     /// The number of the copy that began last.
     begun: u64,
@@ -30,7 +30,7 @@ pub(crate) struct Source {
 
 /// A copy that is complete in the follower's store.
 pub(crate) struct Finished {
-    /// The number that [`Source::begin`] gave it.
+    /// The copy's number from [`Source::begin`].
     pub number: u64,
     pub tree: TreeId,
     /// The latest mtime, if the copy equals the volumes: the application has stopped or is idle.
@@ -56,7 +56,7 @@ impl Source {
             Ok(None) => bail!("the volumes have lost their data, and are not served"),
             Err(error) => bail!("{error}, so it is not served"),
         };
-        // A source that restarts during a handover still equals its last copy.
+        // If a primary's mover restarts during a handover, its volumes still equal its last copy.
         let content = identity.as_ref().filter(|_| state.ahead);
         let identity = Identity {
             content: content.map_or(Content::Ahead, |identity| identity.content),
@@ -67,8 +67,7 @@ impl Source {
         volume::mark_all(&paths.volumes, &identity)?;
         let retention = orders::retention(paths).ok();
         store.update(|state| {
-            // The application is about to change the copy that it starts with. A primary that rewinds drops no copy: the first of
-            // several attempts has saved its last writes.
+            // Keep the last good copy as an older copy, because the application is about to change the volumes. A primary that rewinds drops no older copy: the first of several rewinds has saved the primary's last writes.
             state.older.extend(state.outgoing(state.files));
             if let Some(retention) = retention.filter(|_| state.good.is_some()) {
                 state.thin_out(retention, older::seconds(SystemTime::now()));
@@ -98,14 +97,14 @@ impl Source {
         }
     }
 
-    /// The position to offer, and the number of the next copy.
+    /// Begins a copy. Returns the position to offer to the follower, and the number of the copy.
     pub(crate) fn begin(&mut self) -> Result<(Position, u64)> {
         self.check()?;
         self.begun += 1;
         Ok((self.identity.position.clone(), self.begun))
     }
 
-    /// Records a copy in the volumes before its follower may use it, and returns its position.
+    /// Records a finished copy in the volumes' markers before the follower may use the copy. Returns the copy's position.
     pub(crate) fn finish(&mut self, copy: &Finished) -> Result<Position> {
         self.check()?;
         let mut identity = self.identity.clone();
@@ -132,8 +131,7 @@ impl Source {
     }
 }
 
-/// The identity that all volumes have; `None` if neither they nor the store know any. Markers are written before the store, so a volume
-/// may be ahead of `stored` but never behind it.
+/// Returns the identity that all volumes share, or `None` if neither the volumes nor the store have an identity. Markers are written before the store's state, so a volume may be ahead of `stored` but never behind it.
 fn identify(stored: Option<&Identity>, volumes: &[Volume]) -> Result<Option<Identity>> {
     let markers = volumes.iter().filter_map(|volume| volume.marker.as_ref());
     let newest = markers.max_by_key(|marker| marker.position.number());
@@ -175,7 +173,7 @@ fn check<'a>(volume: &'a Volume, known: &Identity) -> Result<&'a Identity> {
     Ok(marker)
 }
 
-/// Fails unless a primary has taken over the very volumes that are mounted here. It writes nothing.
+/// Fails unless a primary has taken over exactly the volumes that are mounted here. The check writes nothing.
 pub(crate) fn check_served(paths: &Paths) -> Result<()> {
     role::check_no_follower(&paths.store)?;
     let state = state::load(&paths.store)?;

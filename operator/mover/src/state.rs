@@ -21,10 +21,10 @@ use crate::{
 const FILE: &str = "state.json";
 const DRAFT: &str = "state.json.new";
 
-/// How long a copy stays in the store after it has left the list. A user may have chosen it for a rewind whose order is on its way.
+/// How long an older copy stays in the store after it has left the list of older copies. A user may have chosen the copy for a rewind whose order has not arrived yet.
 const WITHDRAWN_FOR: Duration = Duration::from_mins(2);
 
-/// The most copies that stay in that way.
+/// The maximum number of withdrawn copies that stay in the store.
 const MAX_WITHDRAWN: usize = 32;
 
 /// A complete copy in a follower's store.
@@ -55,15 +55,15 @@ pub(crate) struct Arriving {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct State {
-    /// The dataset of the volumes, which is all that a release without markers knows of them.
+    /// The id of the volumes' dataset. A release without markers identifies the volumes by this id alone.
     pub dataset: Option<Id>,
     /// The last good copy. Without `pending`, the volumes equal it.
     pub good: Option<Received>,
-    /// The marker of a restore that has begun and not ended.
+    /// The copy whose restore has started and not finished.
     pub pending: Option<Received>,
-    /// The volumes were a primary's and have no copy in the store.
+    /// Whether the volumes have served as a primary's, so that the store has no copy of their current files.
     pub ahead: bool,
-    /// The store lost files, so no snapshot in it is fit to be a parent.
+    /// Whether a repair has removed files from the store, so that none of its snapshots can be the parent of the next copy.
     pub repaired: bool,
     /// The size after the last prune.
     pub pruned: Size,
@@ -75,11 +75,11 @@ pub(crate) struct State {
     pub incomplete: Option<Received>,
     /// The details of `pending`.
     pub arriving: Option<Arriving>,
-    /// The last orders of the owner that were used. Each holds once.
+    /// The epochs of the last adopt, discard and rewind orders that the mover carried out. Each order applies only once.
     pub adopted: Option<u64>,
     pub discarded: Option<u64>,
     pub rewound: Option<u64>,
-    /// The order to discard for which the files were saved.
+    /// The epoch of the last order for which the volumes' files were saved before being replaced.
     pub saved: Option<u64>,
     /// The number of files in `good`.
     pub files: u64,
@@ -91,7 +91,7 @@ pub(crate) struct State {
     /// This mover's part of a round, from its validation until the round is complete or void.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub staged: Option<Staged>,
-    /// The last round whose part this mover has stored and not given up. A sibling may still ask for it.
+    /// The last round whose part this mover has stored and not discarded. A sibling may still ask about that round.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored: Option<(Id, Step)>,
     /// The movers of this member whose volumes had the workload's data at the last copy.
@@ -99,48 +99,48 @@ pub(crate) struct State {
     pub movers: Vec<String>,
 }
 
-/// One attempt of a follower's movers to copy all sets.
+/// One attempt by a follower's movers to copy all sets of volumes together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Round {
     pub id: Id,
-    /// Its start, which is the time of the copy in each store.
+    /// The start of the round, which each store records as the time of the copy.
     pub as_of: SystemTime,
-    /// The handover whose last copy it makes.
+    /// The epoch of the handover, if the round makes the last copy of a handover.
     pub handover: Option<u64>,
-    /// The addresses of all its movers, with the mover that has begun it first.
+    /// The addresses of all movers in the round. The mover that began the round is first.
     pub movers: Vec<String>,
 }
 
-/// How far a mover has come in a round.
+/// A mover's progress in a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Step {
     Begun,
     /// A primary has sent the files that are at rest.
     Sent,
-    /// A primary is free to pause, and pauses for no other round.
+    /// A primary is ready to pause the application, and starts no pause for another round.
     Ready,
-    /// A primary has rehearsed the pause. The first mover has chosen the other rounds that get the same moment.
+    /// A primary has done the dry run of the pause. The first mover has chosen the other rounds that share the pause.
     Measured,
-    /// A primary has stopped its processes, and has the files of that moment.
+    /// A primary has paused the application, and has captured the files.
     Captured,
     /// A follower has its part in its store, durably and validated.
     Stored,
-    /// The same for a part with less than half of the files that the part before it had.
+    /// Like `Stored`, but the part has less than half as many files as the previous part.
     StoredFewerFiles,
 }
 
-/// A transferred copy, with the primary's word about it.
+/// A transferred copy, with the position and the gaps that the primary reported for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Delivery {
     pub copy: Received,
     /// `None` from a primary of a release without markers.
     pub position: Option<Position>,
     pub gaps: Gaps,
-    /// The owner's unused order to give up the files of this follower.
+    /// The epoch of the owner's order to discard this follower's files, if that order has not been carried out yet.
     pub discard: Option<u64>,
 }
 
-/// A copy that waits for the parts of the siblings.
+/// A copy that waits in the store until the siblings have stored their parts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Staged {
     pub round: Round,
@@ -148,7 +148,7 @@ pub(crate) struct Staged {
 }
 
 impl State {
-    /// The last good copy, when a copy with `next_files` files replaces it.
+    /// Returns the last good copy as an older copy, for when a copy with `next_files` files replaces it.
     pub(crate) fn outgoing(&self, next_files: u64) -> Option<Older> {
         let good = self.whole()?;
         let reason = if next_files * 2 < self.files {
@@ -172,7 +172,7 @@ impl State {
         self.older.iter().map(|copy| copy.listed).collect()
     }
 
-    /// Applies the rules just after a copy has joined the older copies. That copy was never listed, so it can go at once.
+    /// Applies `retention` just after a copy was added to `older`. That newest copy was never shown to a user, so it can be dropped at once. Other dropped copies move to `withdrawn`.
     pub(crate) fn thin_out(&mut self, retention: Retention, now: u64) {
         let mut listed = self.older.clone();
         listed.pop();
@@ -186,7 +186,7 @@ impl State {
             .drain(..self.withdrawn.len().saturating_sub(MAX_WITHDRAWN));
     }
 
-    /// Lists the withdrawn copies of this time again.
+    /// Moves the withdrawn copies with the time `as_of` back to `older`.
     pub(crate) fn reinstate(&mut self, as_of: u64) {
         for Withdrawn { copy, .. } in self
             .withdrawn

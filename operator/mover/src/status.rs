@@ -19,11 +19,11 @@ use crate::{
     snapshot::Snapshots,
 };
 
-/// The connections at once: the kubelet, the operator and Prometheus, with ample room.
+/// The maximum number of open connections: the kubelet, the operator and Prometheus, with ample room.
 const MAX_CONNECTIONS: usize = 32;
-/// A request has a line and a few headers.
+/// The size limit of a request, which has a request line and a few headers.
 const MAX_REQUEST_BYTES: u64 = 8 << 10;
-/// The time for a request from within the cluster.
+/// The timeout for a request, which comes from within the cluster.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The age of a follower's copy. It grows by the monotonic clock, so a step of the wall clock makes no copy younger.
@@ -39,7 +39,7 @@ impl Age {
     pub(crate) fn since(as_of: SystemTime) -> Self {
         Self {
             as_of,
-            // The clock has stepped back behind the copy, which is at least as old as the step is long.
+            // If the wall clock has stepped back to before `as_of`, the copy is at least as old as the difference.
             then: as_of.elapsed().unwrap_or_else(|ahead| ahead.duration()),
             noted: Instant::now(),
         }
@@ -56,7 +56,7 @@ pub(crate) struct Status {
     pub age: Option<Age>,
     /// Whether the follower refuses the primary's data.
     pub has_diverged: bool,
-    /// Whether it also refuses an automatic rejoin.
+    /// Whether the follower also refuses an automatic rejoin.
     pub awaits_owner: bool,
     /// When the primary last answered a probe.
     pub reached: Option<Instant>,
@@ -75,7 +75,7 @@ pub(crate) struct Status {
     pub trigger: Option<SyncSender<()>>,
     /// The orders of a primary that copies from snapshots.
     pub snapshots: Option<Arc<Snapshots>>,
-    /// The copies of a follower for rehearsals.
+    /// Lends a follower's copies to rehearsals.
     pub lender: Option<Arc<Lender>>,
 }
 

@@ -20,7 +20,7 @@ use crate::{
 
 /// The directory of the repository in the store.
 pub(crate) const REPOSITORY: &str = "repository";
-/// The password for `restic`. It is no secret: the store holds the same data as the volumes next to it.
+/// The repository's password for `restic`. It is no secret: the store holds the same data as the volumes next to it.
 const PASSWORD: &str = "hanse";
 /// The cost of scrypt is negligible, since a public password needs no protection from guessing.
 const SCRYPT_COST: u32 = 16;
@@ -35,17 +35,17 @@ const POLYNOMIAL: u64 = 0x003D_A335_8B4D_C173;
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 /// The smallest chunk. A changed page of a database sends its whole chunk.
 const FINE_CHUNK_BYTES: usize = 64 << 10;
-/// The chunks of full volumes. The index of a copy then takes about 30 MB.
+/// The target for the maximum number of chunks in full volumes. The index of a copy then takes about 30 MB.
 const MAX_CHUNKS: u64 = 1 << 19;
-/// A new size of chunks sends each changed file whole once, so the size grows only by this factor or more.
+/// The minimum factor by which the chunk size grows. After a change of the chunk size, each changed file is sent whole once.
 const COARSER_BY: usize = 4;
-/// A primary holds about six packs for each follower, 48 MiB.
+/// The size of a pack. A primary holds about six packs in memory for each follower, 48 MiB.
 const PACK_BYTES: u32 = 8 << 20;
 /// The fastest regular level of zstd.
 const COMPRESSION: i32 = 1;
 
 pub(crate) type Indexed = Repository<IndexedFullStatus>;
-/// A repository that takes a snapshot. Its index has only the ids of the chunks.
+/// A repository that is open for writing a snapshot. Its index has only the ids of the chunks.
 pub(crate) type Target = Repository<IndexedIdsStatus>;
 
 pub(crate) struct Store {
@@ -101,7 +101,7 @@ impl Store {
         self.state.clone()
     }
 
-    /// Changes the state, on disk first.
+    /// Applies `change` to the state, and saves the result to disk before it updates the state in memory.
     pub(crate) fn update(&mut self, change: impl FnOnce(&mut State)) -> Result<()> {
         let mut state = self.state();
         change(&mut state);
@@ -123,7 +123,7 @@ impl Store {
         open().map_err(of_store)
     }
 
-    /// The cause of a failed write by rustic, whose errors do not name it.
+    /// Infers the cause of a failed write from the store's free space, because rustic's errors do not name the cause.
     pub(crate) fn cause_of_failure(&self) -> Cause {
         let free =
             rustix::fs::statvfs(&self.directory).map(|found| found.f_bavail * found.f_frsize);
@@ -176,7 +176,7 @@ where
         .map_err(of_rustic)
 }
 
-/// Writes the config last, so that an interrupted creation starts again.
+/// Creates the repository. The config is written last, so that an interrupted creation starts again.
 fn create(files: &Local, chunk_bytes: usize) -> Result<Repository<OpenStatus>> {
     for (id, _) in files.list(FileType::Key)? {
         files.remove(FileType::Key, &id)?;
@@ -199,7 +199,7 @@ fn create(files: &Local, chunk_bytes: usize) -> Result<Repository<OpenStatus>> {
         .map_err(of_rustic)
 }
 
-/// The key file for `PASSWORD`. A key file of rustic's making would take 128 MiB for scrypt at each use.
+/// Builds the key file for `PASSWORD`. A key file that rustic creates would take 128 MiB for scrypt at each use.
 fn key_file(key: &MasterKey) -> Result<Vec<u8>> {
     let mut file = KeyFile {
         hostname: None,

@@ -1,4 +1,4 @@
-//! Searches through a tree that read no content.
+//! Searches of a directory tree that read only metadata, and no file content.
 
 use std::{
     collections::BTreeSet,
@@ -44,7 +44,7 @@ pub(crate) fn has_newer_entry(volume: &Path, time: SystemTime) -> io::Result<boo
     Ok(root.metadata()?.modified()? > time || find(&root, 1, &mut is_newer).is_some())
 }
 
-/// A file that existed at `start` and is not among the inodes that a scan has seen since: it moved into a directory behind the scan.
+/// Returns a file that existed at `start` and whose inode is not in `seen`. Such a file moved into a directory that the scan had already visited.
 pub(crate) fn missed_file(
     volumes: &Path,
     seen: &BTreeSet<Inode>,
@@ -72,7 +72,7 @@ fn name_of(entry: &DirEntry) -> &OsStr {
     OsStr::from_bytes(entry.file_name().to_bytes())
 }
 
-/// The path of the first entry that `matches`, which gets the entry's directory and device. Unreadable directories are passed over.
+/// Returns the path of the first entry that satisfies `matches`. `matches` also gets the entry's directory and device. Unreadable directories are skipped.
 fn find(
     directory: &File,
     depth: usize,

@@ -29,7 +29,7 @@ use tempfile::TempDir;
 
 use crate::{Cause, Follower, Paths, Primary, backend::Files, problem, store::Store};
 
-/// Shorter than the real limit, because a test waits for it.
+/// The time limit of a pause. It is shorter than the real limit, because a test waits for it.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// One cluster with the volume `data`.
@@ -75,7 +75,7 @@ impl Site {
         .to_string()
     }
 
-    /// The error of a primary that does not start.
+    /// Starts a primary that must fail, and returns its error message.
     fn refusal(&self) -> String {
         let started = Primary::start(self.paths.clone(), ([127, 0, 0, 1], 0).into());
         problem::message(&started.err().unwrap())

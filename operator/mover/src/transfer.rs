@@ -22,9 +22,9 @@ use crate::{
     store::Store,
 };
 
-/// The wait for the offer, which follows the handshake at once.
+/// The timeout for the offer, which follows the handshake at once.
 const OFFER_PATIENCE: Duration = Duration::from_secs(10);
-/// The wait for a living primary's next call: it may read two terabytes at 100 MB/s and find no change.
+/// The timeout for the next call of a primary that still sends keepalives. The primary may read two terabytes at 100 MB/s and find no change.
 pub(crate) const CALL_PATIENCE: Duration = Duration::from_hours(6);
 
 pub(crate) fn transfer(

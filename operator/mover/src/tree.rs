@@ -14,7 +14,7 @@ use crate::{
     store::{CHUNK_BYTES, Indexed},
 };
 
-/// The nesting of directories. Each level takes a stack frame on a follower and a descriptor on a primary.
+/// The maximum nesting depth of directories. Each level takes a stack frame on a follower and a file descriptor on a primary.
 pub(crate) const MAX_DEPTH: usize = 256;
 
 /// The nodes of a directory, by name. A map would take twice the memory.

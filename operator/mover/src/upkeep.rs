@@ -21,11 +21,11 @@ use crate::{
 const GROWTH_DIVISOR: u64 = 4;
 /// The growth that is not worth a prune: two packs.
 const MIN_GROWTH_BYTES: u64 = 16 << 20;
-/// Each copy adds an index file, and the primary reads each index file with a round trip of its own.
+/// The number of new index files above which a prune is due. Each copy adds an index file, and the primary needs one round trip to read each index file.
 const MAX_NEW_INDEX_FILES: usize = 16;
-/// The unused share that a prune leaves, to avoid rewriting packs that are nearly full.
+/// The percentage of unused data that a prune leaves, to avoid rewriting packs that are nearly full.
 const MAX_UNUSED_PERCENT: u64 = 10;
-/// The share that one prune rewrites. The store needs that much free room.
+/// The maximum percentage of the repository that one prune rewrites. The store needs that much free space.
 const MAX_REPACK_PERCENT: u64 = 25;
 
 pub(crate) fn after_success(store: &mut Store) -> Result<()> {
@@ -57,8 +57,7 @@ pub(crate) fn after_failure(store: &mut Store, cause: Option<Cause>) -> Result<(
     Ok(())
 }
 
-/// Removes the rest of the failed transfer, and the withdrawn copies, the incomplete copy or one older copy that is not `needed`.
-/// The first prune leaves room to write the state.
+/// Frees space in a full store. Removes the leftovers of the failed transfer, and then the first of these that exists: the withdrawn copies, the incomplete copy, or one older copy other than `needed`. The first prune frees the space to write the state.
 pub(crate) fn make_room(store: &mut Store, needed: Option<Id>) -> Result<()> {
     forget(store)?;
     prune(store, 0)?;
@@ -90,7 +89,7 @@ pub(crate) fn drop_damaged_copies(store: &mut Store, volumes: &Path) -> Result<(
     forget(store)
 }
 
-/// Removes the damaged files and their blobs from the index, so that the next copy brings those blobs again.
+/// Deletes the damaged packs and index files, and rebuilds the index without their blobs, so that the next copy sends those blobs again.
 pub(crate) fn remove_damaged_files(store: &mut Store) -> Result<()> {
     store.update(|state| (state.repaired, state.incomplete) = (true, None))?;
     let (files, repository) = (&store.files, store.repository()?);
@@ -137,7 +136,7 @@ fn forget(store: &Store) -> Result<()> {
 }
 
 fn prune(store: &mut Store, repack_percent: u64) -> Result<()> {
-    // Nothing else uses the repository between two transfers, so packs can go at once.
+    // Nothing else uses the repository between two transfers, so packs can be deleted at once.
     let options = PruneOptions::default()
         .instant_delete(true)
         .fast_repack(true)

@@ -19,27 +19,27 @@ use crate::{
     tree::{self, invalid},
 };
 
-/// The entries of a copy, about the inodes of a terabyte of ext4. Shared subtrees could otherwise multiply without end.
+/// The maximum number of entries in a copy: about the number of inodes in a terabyte of ext4. Without a limit, shared subtrees could multiply the entries without bound.
 const MAX_ENTRIES: u64 = 64 << 20;
-/// The trees that a follower remembers as valid. They take about 15 MB.
+/// The maximum number of trees that a follower caches as valid. They take about 15 MB.
 const MAX_KNOWN_TREES: usize = 100_000;
 
-/// The facts about a valid copy.
+/// The summary of a validated copy.
 pub(crate) struct Outline {
     /// Each volume with the number of entries in its root.
     pub volumes: BTreeMap<OsString, usize>,
     /// The latest mtime.
     pub newest: SystemTime,
-    /// The number of entries that are no directories.
+    /// The number of entries that are not directories.
     pub files: u64,
 }
 
-/// The facts about a valid tree.
+/// The summary of a validated tree.
 #[derive(Clone, Copy)]
 struct Summary {
-    /// The entries in the tree itself.
+    /// The number of direct children of the tree.
     children: usize,
-    /// The entries at all depths.
+    /// The number of entries at all depths.
     entries: u64,
     files: u64,
     newest: SystemTime,
@@ -49,7 +49,7 @@ struct Summary {
 #[derive(Default)]
 pub(crate) struct KnownTrees {
     summaries: BTreeMap<(TreeId, usize), Summary>,
-    /// The packs and index files on which these results rest, each with its ctime.
+    /// The packs and index files that the cached summaries depend on, each with its ctime.
     store_files: BTreeSet<(Id, i64, i64)>,
 }
 
@@ -120,7 +120,7 @@ struct Pass<'a> {
     repository: &'a Indexed,
     summaries: &'a mut BTreeMap<(TreeId, usize), Summary>,
     read_data: bool,
-    /// The entries of the copy so far.
+    /// The number of entries that the pass has counted so far.
     entries: u64,
 }
 

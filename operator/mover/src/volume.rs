@@ -26,7 +26,7 @@ use crate::{
 const MARKER_FILE: &str = "marker";
 const MARKER_DRAFT: &str = "marker.new";
 
-/// A volume as it was found.
+/// A mounted volume, with the marker that it had when it was listed.
 pub(crate) struct Volume {
     pub name: OsString,
     path: PathBuf,
@@ -79,7 +79,7 @@ pub(crate) fn hides_mapped_writes(directory: &Path) -> Result<bool> {
 }
 
 impl Volume {
-    /// Writes the marker durably, unless the volume has it.
+    /// Writes the marker durably, unless the volume already has that marker.
     pub(crate) fn mark(&self, identity: &Identity) -> Result<()> {
         if self.marker.as_ref() == Some(identity) {
             return Ok(());
@@ -104,7 +104,7 @@ impl Volume {
     }
 }
 
-/// A marker that cannot be parsed is no marker, which is the safe answer for a primary and for a follower.
+/// Reads a volume's marker. A marker that cannot be parsed counts as missing, which is the safe result for both a primary and a follower.
 fn read_marker(volume: &Path) -> io::Result<Option<Identity>> {
     let text = match xattrs::get(&File::open(volume)?, MARKER)? {
         Some(text) => text,

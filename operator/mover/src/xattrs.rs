@@ -1,4 +1,4 @@
-//! Extended attributes. The attributes of users and POSIX ACLs are copied. Security labels belong to each node.
+//! Extended attributes. The `user.` attributes and POSIX ACLs are copied. Security labels are not copied, because they are specific to each node.
 
 use std::{collections::BTreeMap, fs::File, io};
 
@@ -17,7 +17,7 @@ fn is_copied(name: &str) -> bool {
 }
 
 fn names(file: &File) -> io::Result<Vec<String>> {
-    // Most files have none, and need no buffer.
+    // Most files have no attributes, and need no buffer.
     match rustix::fs::flistxattr_query(file) {
         Ok(0) | Err(Errno::NOTSUP) => return Ok(Vec::new()),
         length => length?,
@@ -40,12 +40,12 @@ pub(crate) fn get(file: &File, name: &str) -> io::Result<Option<Vec<u8>>> {
     exists.then(|| value(file, name)).transpose()
 }
 
-/// The attributes to copy.
+/// Reads the attributes of `file` that are copied.
 fn read(file: &File) -> io::Result<BTreeMap<String, Vec<u8>>> {
     let mut attributes = BTreeMap::new();
     for name in names(file)?.into_iter().filter(|name| is_copied(name)) {
         match value(file, &name) {
-            // The application has removed it meanwhile.
+            // The application has removed the attribute meanwhile.
             Err(error) if Errno::from_io_error(&error) == Some(Errno::NODATA) => {}
             value => _ = attributes.insert(name, value?),
         }
@@ -53,7 +53,7 @@ fn read(file: &File) -> io::Result<BTreeMap<String, Vec<u8>>> {
     Ok(attributes)
 }
 
-/// Records the attributes of a file in its node.
+/// Records the attributes of `file` in its restic `node`.
 pub(crate) fn record(file: &File, node: &mut Node) -> io::Result<()> {
     let recorded = &mut node.meta.extended_attributes;
     for (name, value) in read(file)? {
@@ -68,7 +68,7 @@ pub(crate) fn record(file: &File, node: &mut Node) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives a file the attributes of its node. It ignores names that no honest primary sends.
+/// Sets the attributes of `file` to the attributes in `node`. Ignores names that a well-behaved primary never sends.
 pub(crate) fn restore(file: &File, node: &Node) -> io::Result<()> {
     let mut found = read(file)?;
     for attribute in &node.meta.extended_attributes {

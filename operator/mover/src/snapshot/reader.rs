@@ -25,7 +25,7 @@ use crate::{
     volume,
 };
 
-/// The primary, and room for peers that never finish a handshake.
+/// The maximum number of open connections: the primary, and room for peers that never finish a handshake.
 const MAX_CONNECTIONS: usize = 8;
 
 /// The primary's message to a reader.
@@ -83,7 +83,7 @@ fn answer(stream: TcpStream, paths: &Paths) -> Result<()> {
 fn back_up(link: &Arc<Link>, paths: &Paths) -> Result<Outcome> {
     let (task, _) = link.receive::<Task>(REPLY_PATIENCE)?;
     for volume in volume::list(&paths.volumes)? {
-        // A provisioner that knows no snapshots makes an empty volume.
+        // A provisioner without snapshot support creates an empty volume.
         ensure!(
             volume
                 .marker
@@ -105,7 +105,7 @@ fn back_up(link: &Arc<Link>, paths: &Paths) -> Result<Outcome> {
     })
 }
 
-/// The entries of a snapshot, described so that the next snapshot can be compared with them.
+/// A rustic source for the entries of a snapshot. It adjusts their metadata, so that the next snapshot can be compared with them.
 struct Frozen {
     scan: Scan,
     synced: Timestamp,
@@ -123,10 +123,10 @@ impl ReadSource for Frozen {
         let synced = self.synced;
         Box::new(self.scan.entries().map(move |entry| {
             let mut entry = entry?;
-            // Each snapshot is another device, which would change every directory of the copy.
+            // Each snapshot has a different device id, which would change every directory of the copy.
             let volume = entry.path.iter().next().unwrap_or_default();
             entry.node.meta.device_id = name_hash(volume).into();
-            // After the sync, a file's time can reach the disk before its content. With another time, the next copy reads the file.
+            // After the sync, a file's ctime can reach the disk before its content. Recording a different ctime makes the next copy read the file.
             if let Some(ctime) = &mut entry.node.meta.ctime
                 && (*ctime > synced || !is_settled(*ctime, synced))
             {

@@ -25,7 +25,7 @@ const RECORD_BYTES: usize = 64;
 /// A file of several pages that is overwritten in place.
 const TABLE_BYTES: usize = 96 << 10;
 
-/// A content that states its own length, and repeats one byte.
+/// Returns random file content that starts with its own length and then repeats one byte.
 fn version(random: &mut Rng) -> Vec<u8> {
     let length = random.u32(1..100_000);
     let mut content = length.to_be_bytes().to_vec();
@@ -73,7 +73,7 @@ fn change(site: &Site, places: &mut [&str; FILES], random: &mut Rng) {
         }
         _ => open("log", true).write_all(&[b'r'; RECORD_BYTES]).unwrap(),
     }
-    // The application also computes. Without a pause no copy of the table could ever be whole.
+    // Simulate computation between writes. Without this delay, no copy of the table could ever be consistent.
     thread::sleep(std::time::Duration::from_micros(random.u64(..1_500)));
 }
 

@@ -188,7 +188,7 @@ fn a_former_primary_is_not_sent_its_own_files() {
             former.order("discard", "9");
             former.order("save", "9");
         }
-        // No primary listens there, so the store gets no byte from outside.
+        // No primary listens there, so the store receives no data over the network.
         let attempt = former.follow("127.0.0.1:1").copy_once();
         assert_eq!(cause(attempt), Some(Cause::Unreachable));
         let pack_bytes = || -> u32 { former.files(FileType::Pack).values().sum() };

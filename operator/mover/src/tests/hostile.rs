@@ -15,7 +15,7 @@ use rustic_core::{
 use super::{Site, cause, describe, pair};
 use crate::{Cause, Received};
 
-/// Entries as their place in the tree, their stored name and their type.
+/// A forged tree. Each entry has its path in the tree, its stored name and its type.
 struct Forged(Vec<(&'static str, &'static str, NodeType)>);
 
 impl ReadSource for Forged {
@@ -43,7 +43,7 @@ impl ReadSource for Forged {
     }
 }
 
-/// Also gives the follower's files up, so that only the checks of the tree stand in the way.
+/// Stores `tree` as a copy. Also orders the follower to discard its files, so that only the validation of the tree can reject the copy.
 fn forge(site: &Site, tree: &Forged) -> Received {
     site.order("discard", "1");
     let (store, options) = (site.store(), BackupOptions::default());

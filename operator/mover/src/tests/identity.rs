@@ -1,4 +1,4 @@
-//! A volume is overwritten only by a newer copy of its data, and only the volumes that a primary left are served.
+//! A volume is overwritten only by a newer copy of its data, and a primary does not serve replaced volumes.
 
 use std::{fs, path::Path, process::Command};
 
@@ -18,7 +18,7 @@ fn snapshot(from: &Path, to: &Path) {
     );
 }
 
-/// Asserts that `site` keeps its files against the primary at `source`.
+/// Asserts that `site` refuses a copy from the primary at `source`, and keeps its files.
 fn assert_refuses(site: &Site, source: &str) {
     let before = site.listing();
     assert_eq!(
@@ -125,7 +125,7 @@ fn a_copy_from_an_earlier_transfer_does_not_replace_a_newer_copy() {
 fn after_a_handover_the_old_primary_and_every_follower_go_on() {
     let (primary, source, first) = pair();
     let second = Site::new();
-    // A tree is the same in two copies once its times have settled.
+    // A tree is the same in two copies once its timestamps are older than a clock tick.
     while second.store().state().identity.map(|own| own.position)
         != first.store().state().identity.map(|own| own.position)
     {

@@ -1,4 +1,4 @@
-//! Copies of one moment. A thread is the application, and a lock stops it.
+//! Point-in-time copies. A thread simulates the application, and a lock pauses that thread.
 
 use std::{
     fs,
@@ -139,7 +139,7 @@ fn a_pause_past_its_limit_ends_and_leaves_the_last_good_copy() {
         pod.step(|_| {});
     }
     assert_eq!(replica.read("a"), "0");
-    // The application has ended before a handover, so that needs no pause.
+    // The application has ended before a handover, so the last copy needs no pause.
     replica.copy_last(&source).unwrap();
     assert_eq!(replica.read("a"), "1");
 }

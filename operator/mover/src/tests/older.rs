@@ -1,4 +1,4 @@
-//! Older copies, and the return to one of them.
+//! Older copies, and rewinds to an older copy.
 
 use std::{fs, time::SystemTime};
 
@@ -100,7 +100,7 @@ fn the_copy_before_a_removal_is_kept_and_a_rewind_returns_to_it() {
         [(Reason::BeforeRemoval, 4), (Reason::Replaced, 1)]
     );
 
-    // The order holds once, and another follower takes the result as its next copy.
+    // The rewind order applies only once, and another follower accepts the result as its next copy.
     let source = replica.serve();
     replica.write("file", "fourth");
     rewind(&replica.paths, order).unwrap();

@@ -1,4 +1,4 @@
-//! The volumes and stores that the movers of the releases left (`e2e/releases`).
+//! Compatibility with the volumes and stores that the movers of earlier releases wrote (`e2e/releases`).
 
 use std::{fs, net::TcpListener, path::Path, sync::Arc, thread, time::Duration};
 
@@ -16,7 +16,7 @@ const WITHOUT_MARKERS: &[u8] = include_bytes!("../../../../e2e/releases/0c3f3fe/
 const WITH_AN_OLDER_COPY: &[u8] = include_bytes!("../../../../e2e/releases/500bd83/movers.tar.gz");
 const WITH_TWO_SETS: &[u8] = include_bytes!("../../../../e2e/releases/3a0b1f30/movers.tar.gz");
 
-/// Also sets the extended attributes, which hold the markers, and the times of the directories.
+/// Unpacks `archive`, including the extended attributes, which hold the markers, and the mtimes of the directories.
 fn unpack(archive: &[u8], directory: &Path) {
     let open = || tar::Archive::new(GzDecoder::new(archive));
     open().unpack(directory).unwrap();
@@ -43,7 +43,7 @@ fn unpack(archive: &[u8], directory: &Path) {
     }
 }
 
-/// The primary and its follower.
+/// Unpacks the sites of the primary and its follower from `archive`.
 fn released(archive: &[u8]) -> [Site; 2] {
     sites(archive, ["primary", "follower"])
 }

@@ -33,7 +33,7 @@ impl Source {
         }
     }
 
-    /// Makes one copy to `follower`, whose order gets the result of `answer`.
+    /// Makes one copy to `follower`, and answers the snapshot order with the result of `answer`.
     fn copy(&self, follower: &Site, answer: impl FnOnce() -> SnapshotAnswer) -> Result<()> {
         let outcome = thread::scope(|scope| {
             let copy = scope.spawn(|| follower.follow(&self.address).copy_once());

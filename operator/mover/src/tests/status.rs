@@ -17,7 +17,7 @@ use crate::{
     status::{Status, metrics},
 };
 
-/// The wait for a copy of a few bytes on a busy machine.
+/// The timeout for a copy of a few bytes on a busy machine.
 const PATIENCE: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(10);
 

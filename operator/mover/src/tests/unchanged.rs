@@ -27,7 +27,7 @@ fn quiet_pair() -> (Site, Site, Follower) {
     (primary, replica, follower)
 }
 
-/// The entries that the primary handed to rustic for the last copy, apart from the directories that it entered.
+/// Returns the number of entries that the primary passed to rustic for the last copy, not counting the directories that it entered.
 fn visited(replica: &Site) -> u64 {
     let store = replica.store();
     let id = store.state().good.unwrap().snapshot.into();
