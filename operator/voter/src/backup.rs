@@ -1,13 +1,11 @@
-//! `hanse-operator backup` and `hanse-operator restore`: the ledger as a file, out of a running operator and back onto its volume.
+//! `hanse-operator backup` and `hanse-operator restore`: save the ledger of a running operator to a file, and restore that file onto an operator's volume.
 //!
 //! ```text
 //!  running operator ── socket of this machine ──► backup ──► standard output
 //!  standard input ──► restore ──► volume; then `kubectl hanse recover` goes on with it
 //! ```
 //!
-//! The databases of a running operator are locked, so it writes the backup itself. Its socket has a name and no file: a volume need
-//! not support sockets, and nothing is left over. Only processes of the same user get an answer, because a backup has all that
-//! users wrote, Secrets included.
+//! The databases of a running operator are locked, so the operator writes the backup itself. It listens on an abstract Unix socket, because a volume need not support socket files, and no file is left behind. Only processes of the same user get an answer, because a backup contains all data that users wrote, including Secrets.
 
 use std::{
     io,
@@ -37,7 +35,7 @@ use crate::replicate::{
     volume::Replicas,
 };
 
-/// How long a reader may take: a gigabyte to a slow disk.
+/// The timeout for reading a backup: enough to write a gigabyte to a slow disk.
 const READ_WITHIN: Duration = Duration::from_mins(5);
 
 /// The pause after a failed accept.
@@ -50,13 +48,13 @@ fn address(data_dir: &Path) -> io::Result<std_unix::SocketAddr> {
     std_unix::SocketAddr::from_abstract_name(format!("hanse-operator/{digest}"))
 }
 
-/// Whether the process at the other end belongs to the user of this one.
+/// Whether the process at the other end runs as the same user as this process.
 fn is_of_this_user(stream: &UnixStream) -> bool {
     let user = rustix::process::geteuid().as_raw();
     stream.peer_cred().is_ok_and(|other| other.uid() == user)
 }
 
-/// Gives a backup of `ledger` to each caller, one after the other. Ends only if the socket cannot be opened.
+/// Serves a backup of `ledger` to each caller, one caller at a time. Returns only if the socket cannot be opened.
 pub async fn serve(data_dir: &Path, ledger: watch::Receiver<Option<Ledger>>) {
     let listening = address(data_dir).and_then(|address| {
         let listener = std_unix::UnixListener::bind_addr(&address)?;
@@ -86,7 +84,7 @@ pub async fn serve(data_dir: &Path, ledger: watch::Receiver<Option<Ledger>>) {
     }
 }
 
-/// Writes the whole ledger; nothing if it is not open. Returns how many bytes.
+/// Writes a backup to `stream`, and returns its size in bytes. Writes nothing and returns `None` if the ledger is not open.
 async fn answer(mut stream: UnixStream, ledger: Option<Ledger>) -> io::Result<Option<usize>> {
     let Some(ledger) = ledger else {
         return Ok(None);
@@ -97,7 +95,7 @@ async fn answer(mut stream: UnixStream, ledger: Option<Ledger>) -> io::Result<Op
     Ok(Some(file.len()))
 }
 
-/// A backup of the ledger from the operator that runs with `data_dir`, complete and readable.
+/// Fetches a backup from the operator that runs with `data_dir`, and checks that the backup is complete and readable.
 pub async fn save(data_dir: &Path) -> anyhow::Result<Vec<u8>> {
     let connect = || {
         let stream = std_unix::UnixStream::connect_addr(&address(data_dir)?)?;
@@ -121,7 +119,7 @@ pub async fn save(data_dir: &Path) -> anyhow::Result<Vec<u8>> {
     Ok(file)
 }
 
-/// Puts the backup that `file` has onto the volume at `data_dir`, whose member can go on with it afterwards. Returns what to say.
+/// Writes the backup from `input` to the volume at `data_dir`, so that the volume's member can recover the ledger from it. Returns the message for the user.
 pub fn restore(data_dir: &Path, input: impl io::BufRead) -> anyhow::Result<String> {
     let bytes = Backup::receive(input).context("failed to read the backup from standard input")?;
     let backup = Backup::read(&bytes, Build::default().level)?;

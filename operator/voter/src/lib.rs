@@ -1,4 +1,4 @@
-//! The role of a voter. Only this crate knows the consensus engine.
+//! The role of a voter. Only this crate depends on the consensus engine.
 //!
 //! - [`replicate`]: the ledger.
 //! - [`voter`]: the seat and the sessions of members; on the leader, leases and planning.

@@ -1,4 +1,4 @@
-//! A module of the release `e9f10fb` that has moved.
+//! Re-exports the path of a module that has moved since the release `e9f10fb`.
 
 pub mod seat {
     pub use crate::voter::SeatKeeper;

@@ -5,26 +5,19 @@
 //!         log.tail, log.redb     over `network`                   state.redb: snapshots       and the outcome, to the proposer
 //! ```
 //!
-//! - [`ledger`]: the handle that other modules use: open, found, read, propose, shut down; [`ledger_error`]: why it cannot. [`leadership`]: who leads, and whom
-//!   the leader hears.
-//! - [`propose`]: how a command gets its outcome, and what holds when no answer arrives.
-//! - [`membership`]: carries out what [`hanse_core::quorum`] decides about who votes.
-//! - [`elections`]: when this voter stands for election. [`deposition`]: when it replaces a leader that it still hears. [`challenges`]: when
-//!   a leader heeds a higher term.
-//! - [`notary`]: this voter's keys, mandate and roster. [`facts`], [`certify`]: facts that voters sign, and how a leader collects their
-//!   signatures. [`shunned`]: voters that are no longer heard. [`erasure`]: wipes Secret values that older entries held in clear.
-//! - [`engine`], [`runtime`]: the consensus engine's types, named once, and the runtime of its tasks.
+//! - [`ledger`]: the handle with which other modules open, found, read, propose to and shut down the ledger. [`ledger_error`]: its errors. [`leadership`]: the current leader, and the voters that answer it.
+//! - [`propose`]: proposes a command and waits for its outcome.
+//! - [`membership`]: applies the changes of the voters that [`hanse_core::quorum`] decides.
+//! - [`elections`]: the election timer. [`deposition`]: replaces a leader that is reachable but slow. [`challenges`]: decides when a leader accepts a higher term from a follower.
+//! - [`notary`]: this voter's keys, and the signed votes that prove its election (its mandate). [`facts`], [`certify`]: the facts that voters sign, and how a leader collects their signatures. [`shunned`]: the voters that this voter ignores. [`erasure`]: wipes Secret values that older entries held in plaintext.
+//! - [`engine`], [`runtime`]: the type aliases for the consensus engine (openraft), and the async runtime of its tasks.
 //! - [`network`], [`service`], [`wire`]: the calls between voters, their authorization, and their encoding.
-//! - [`log_store`], [`state_store`], [`encoding`], [`storage`]: what is on disk; only `storage` and `tail` access
-//!   files. [`tail`], [`recent`]: the newest entries, on disk and in memory. [`volume`]: whose replicas are there.
-//! - [`machine`]: applies committed entries and takes snapshots. [`compaction`]: how large the log becomes.
-//! - [`fingerprints`], [`comparison`]: whether this replica holds what the others hold. [`checkpoints`]: what most voters signed of it.
-//!   [`acknowledged`]: whether it has what its voter has said that it has, and [`mark`] what its cluster says. [`unfit`]: why it must not vote any more.
-//! - [`succession`]: one replica becomes the whole ledger, when most voters are gone for good. [`backup`]: the ledger as a file, for
-//!   the day on which no replica is left.
+//! - [`log_store`], [`state_store`], [`encoding`], [`storage`]: the data on disk; only `storage` and `tail` access files. [`tail`], [`recent`]: the newest entries, on disk and in memory. [`volume`]: the replicas on a member's volume.
+//! - [`machine`]: applies committed entries and takes snapshots. [`compaction`]: bounds the size of the log.
+//! - [`fingerprints`], [`comparison`]: compare this replica's state with the other replicas. [`checkpoints`]: the checkpoints of the state that a majority has signed. [`acknowledged`], [`mark`]: detect a replica that was rolled back, from the leader's record and from a record in the cluster. [`unfit`]: the reasons why a replica must stop voting.
+//! - [`succession`]: recovers the ledger from one replica, after a majority of the voters is permanently lost. [`backup`]: saves the ledger to a file, for recovery after all replicas are lost.
 //!
-//! Not here: rules (in `hanse_core::state`), leases and plans (of the leader, in `voter`), certificates (in `peer`).
-//! The state is in memory and is rebuilt from the newest snapshot and the log entries after it.
+//! The ledger's rules are in `hanse_core::state`, the leader's leases and plans are in `voter`, and TLS certificates are in `peer`. The state is in memory, and is rebuilt from the newest snapshot and the log entries after it.
 
 mod acknowledged;
 pub mod backup;

@@ -1,10 +1,8 @@
-//! What voters have acknowledged, as their leader remembers it.
+//! The leader's record of the last log entry that each voter has acknowledged.
 //!
-//! A volume that was restored from a snapshot, or copied, holds whole files that are old. Its voter has forgotten entries that a majority
-//! counts on it to keep, and whom it voted for, and nothing on the volume says so. The leader knows: it tells each voter with every message how
-//! far that voter has answered, and one whose log ends before that sets its replica aside ([`Unfit::Rewound`](super::unfit::Unfit)).
+//! A volume that was copied or restored from a snapshot holds intact but outdated files. Its voter has forgotten its vote, and entries that a majority relies on it to keep, and nothing on the volume shows that. So with every message, the leader tells each voter the last entry that the voter acknowledged. A voter whose log ends before that entry gives up its replica ([`Unfit::Rewound`](super::unfit::Unfit)).
 //!
-//! A leader remembers answers of its own term. If it is replaced while the volume is, nobody notices.
+//! A leader remembers only the acknowledgements of its own term. If the leader changes while the volume is being replaced, this check misses the rollback.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -14,7 +12,7 @@ use ring::hmac;
 
 use super::engine::LogId;
 
-/// A voter's own proof that it held `entry` in `term`. Without it a leader could make every voter set its replica aside.
+/// A voter's own proof that it held `entry` in `term`. Without it a leader could make every voter give up its replica.
 #[derive(Clone, Copy)]
 pub(super) struct Receipt {
     pub(super) term: u64,
@@ -35,7 +33,7 @@ impl Acknowledged {
             .filter(|it| it.term == term)
     }
 
-    /// Answers may arrive in another order than they were given.
+    /// Stores `receipt` unless a later receipt of the same term is stored, because responses may arrive out of order.
     pub(super) fn note(&self, voter: NodeId, receipt: Receipt) {
         if self
             .by(voter, receipt.term)
@@ -54,7 +52,7 @@ pub(super) struct Receipts {
 }
 
 impl Receipts {
-    /// `first_key` is in every copy of the volume, however old.
+    /// Derives the HMAC key from `first_key`, the member's first key, because every copy of the volume has that key, however old the copy is.
     pub(super) fn new(first_key: &PrivateKey, seat: NodeId) -> Self {
         let secret = [
             &b"hanse/receipt/v1"[..],

@@ -1,11 +1,10 @@
-//! The ledger as one file, for the day on which no replica is left (docs/runbooks/quorum-lost.md).
+//! Saves the ledger as one file, for recovery after all replicas are lost (docs/runbooks/quorum-lost.md).
 //!
 //! ```text
 //!  open ledger ──► make ──► file ──► Backup::read ──► restore ──► replica of seat 0 ──► succession
 //! ```
 //!
-//! What was decided after a backup is not in it. So a replica that is made from one never votes: its seat, [`RESTORED`], is nobody's, and it
-//! can only go on as a new ledger, as any other replica can when most voters are gone for good.
+//! A backup lacks all later decisions, so a replica that is restored from a backup never votes: its seat, [`RESTORED`], belongs to no member. The replica can only start a new ledger by succession, as any other replica can after a majority of the voters is permanently lost.
 
 use std::io;
 
@@ -22,7 +21,7 @@ use super::{
 /// The seat of a replica that was made from a backup. The ledger gives no seat this number.
 pub const RESTORED: NodeId = NodeId(0);
 
-/// The ledger as a file, signed by the voters that answer within seconds. It is as it was when this was called.
+/// Returns a backup of the state at the time of the call, signed by the voters that answer within seconds.
 pub async fn make(ledger: &Ledger) -> io::Result<Vec<u8>> {
     let state = ledger.state();
     compare_once(ledger, state.index).await;
@@ -40,7 +39,7 @@ pub fn restore(backup: &Backup, directory: &dyn Directory) -> Result<(), LedgerE
         federation: backup.head.federation,
         node: RESTORED,
         voter: VoterNode::default(),
-        // Elections after the backup are not in it. Nobody's signature of that time may count again.
+        // The backup lacks later elections. Skip their terms, so that no signature from those terms is valid again.
         term: backup.head.term + AHEAD,
         state: &backup.state,
     }

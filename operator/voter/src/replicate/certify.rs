@@ -1,4 +1,4 @@
-//! The certificates that a leader collects: of its election, of the next voters, and of members' statements.
+//! Collects certificates, the signatures of a majority of the voters: for the leader's election, for the next set of voters, and for members' statements.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -22,7 +22,7 @@ impl Ledger {
         self.network().notary.member.ring()
     }
 
-    /// The key by which this replica knows its member.
+    /// Returns the key of this voter's member that this replica's state lists.
     pub(crate) fn own_key(&self) -> PrivateKey {
         let state = self.state();
         self.ring()
@@ -30,7 +30,7 @@ impl Ledger {
             .clone()
     }
 
-    /// The proof that most current voters follow this voter in `term`. Below [`Level::TRUST`] it may lack signatures.
+    /// Returns the mandate: the proof that a majority of the current voters follows this voter in `term`. Below [`Level::TRUST`], the mandate may lack signatures.
     pub async fn mandate(&self, term: u64) -> Option<Arc<Mandate>> {
         let mut last = self.last_mandate().lock().await;
         let (network, state) = (self.network(), self.state());
@@ -58,7 +58,7 @@ impl Ledger {
         Some(last.insert((voters, mandate.into())).1.clone())
     }
 
-    /// The signatures of most voters for a statement that holds here.
+    /// Collects the signatures of a majority of the voters for `statement`, which must be true in this replica.
     pub async fn certify(&self, statement: Statement, nonce: Digest) -> Option<Certificate> {
         let state = self.state();
         let message = statement.message(&self.federation(), &nonce);
@@ -70,7 +70,7 @@ impl Ledger {
         canvass.of_majority(&state, &message).await
     }
 
-    /// A tick at this voter's time, if most voters' clocks agree.
+    /// Returns a `Tick` command with this voter's wall clock time, if the clocks of a majority of the voters agree.
     #[doc(hidden)]
     pub async fn tick(&self) -> Option<Command> {
         let (state, time_ms) = (self.state(), self.now_ms());
@@ -85,7 +85,7 @@ impl Ledger {
         })
     }
 
-    /// Commits the consent of the voters to `nodes` as their successors. The error says why it is missing.
+    /// Commits a handover: the voters' signed consent to `nodes` as the next set of voters. The error says why the handover failed.
     pub(super) async fn hand_over(&self, nodes: &BTreeSet<NodeId>) -> Result<(), String> {
         let (network, federation) = (self.network(), self.federation());
         let version = network.state.newest();

@@ -1,6 +1,6 @@
-//! Decides whether a leader heeds a follower that answers with a higher term (docs/adr/0047).
+//! Decides whether a leader accepts the higher term with which a follower, the *challenger*, answers (docs/adr/0047).
 //!
-//! An honest voter has such a term after an election that failed, and follows no leader of a lower term. But any voter can claim it.
+//! An honest voter has a higher term after a failed election, and then follows no leader of a lower term. But any voter can claim a higher term.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -8,13 +8,13 @@ use hanse_core::{election::LEADER_LEASE, id::NodeId, state::State};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// How often a leader that most voters follow heeds the same challenger.
+/// The minimum interval at which a leader with a majority accepts a higher term from the same challenger.
 const HEEDED_EVERY: Duration = Duration::from_secs(30);
 
-/// For how long such a leader refuses the challenger while it stands again: a pre-vote and a vote.
+/// How long the leader ignores the challenger while it runs for re-election: the time for a pre-vote and a vote.
 const DEFENDS_FOR: Duration = Duration::from_millis(1_500);
 
-/// Both tables have a row for each seat that this process has led.
+/// A leader's record of its followers and challengers. Each map has at most one entry for each seat that this process has led.
 #[derive(Debug, Default)]
 pub(super) struct Challenges(Mutex<Record>);
 
@@ -22,17 +22,17 @@ pub(super) struct Challenges(Mutex<Record>);
 struct Record {
     /// When each voter last answered as a follower.
     followed: BTreeMap<NodeId, Instant>,
-    /// When each challenger was last heeded although most voters followed.
+    /// When the leader last accepted each challenger's term although a majority still followed.
     heeded: BTreeMap<NodeId, Instant>,
 }
 
 impl Challenges {
-    /// `voter` answered as a follower.
+    /// Records that `voter` answered as a follower.
     pub(super) fn followed_by(&self, voter: NodeId) {
         self.0.lock().followed.insert(voter, Instant::now());
     }
 
-    /// Whether `leader` takes over the higher term of `challenger`.
+    /// Whether `leader` accepts the higher term of `challenger`.
     pub(super) fn heeds(&self, state: &State, leader: NodeId, challenger: NodeId) -> bool {
         let mut record = self.0.lock();
         record.followed.remove(&challenger);
@@ -49,7 +49,7 @@ impl Challenges {
         is_first
     }
 
-    /// The challenger against which this voter stands again right now.
+    /// Returns the challenger against which this voter is currently running for re-election.
     pub(super) fn challenger(&self) -> Option<NodeId> {
         let record = self.0.lock();
         let newest = record.heeded.iter().max_by_key(|(_, at)| **at);

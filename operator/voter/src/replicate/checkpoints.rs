@@ -1,4 +1,4 @@
-//! What this voter signs of its replica, and the newest checkpoint that most voters have signed.
+//! Signs checkpoints of this replica, and keeps the newest checkpoint that a majority of the voters has signed.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::machine::SharedState;
 
-/// A checkpoint that most voters signed, with the assignments that it is of.
+/// A checkpoint that most voters signed, with the hash tree of the assignments that it covers.
 #[derive(Debug)]
 pub struct Proven {
     signed: SignedCheckpoint,
@@ -21,7 +21,7 @@ pub struct Proven {
 }
 
 impl Proven {
-    /// What `member` needs to find out whether it is told the same.
+    /// Returns the proof with which `member` checks its slice against this checkpoint.
     #[must_use]
     pub fn proof(&self, member: &MemberName) -> Option<Proof> {
         let path = self.tree.path(member)?;
@@ -57,7 +57,7 @@ impl Checkpoints {
         }
     }
 
-    /// This replica's checkpoint after the entry at `index`, signed by this voter alone; `None` if that entry is not one of the last.
+    /// Returns this replica's checkpoint after the entry at `index`, signed only by this voter, or `None` if the state after that entry is no longer in memory.
     pub(super) fn at(&self, state: &SharedState, index: u64) -> Option<(SignedCheckpoint, Tree)> {
         let state = state.after(index)?;
         let tree = blocking(|| self.assignments.lock().of(&state));
@@ -69,7 +69,7 @@ impl Checkpoints {
         ))
     }
 
-    /// This voter's signature of the same.
+    /// Returns this voter's signature of the checkpoint after the entry at `index`.
     pub(super) fn signature(&self, state: &SharedState, index: u64) -> Option<Signature> {
         let (signed, _) = self.at(state, index)?;
         signed.signatures.into_values().next()
@@ -94,7 +94,7 @@ impl Checkpoints {
         });
     }
 
-    /// The newest that most voters signed, as far as this one knows.
+    /// Watches the newest checkpoint that this voter knows to be signed by a majority.
     pub(super) fn newest(&self) -> watch::Receiver<Option<Arc<Proven>>> {
         self.newest.subscribe()
     }

@@ -1,7 +1,6 @@
-//! How large the log becomes.
+//! Bounds the size of the log in bytes.
 //!
-//! The engine takes a snapshot after so many entries, and keeps some of them. One entry may have a MiB, so that a member could fill the
-//! disks of all voters before that. Each voter cuts its log after so many bytes, too.
+//! The engine takes a snapshot after a fixed number of entries, and keeps some of those entries. An entry may have a MiB, so a member could fill the disks of all voters before then. So each voter also compacts its log after a fixed number of bytes.
 
 use std::{fmt, time::Duration};
 
@@ -11,16 +10,16 @@ use tracing::warn;
 
 use super::{engine::LogId, ledger::Ledger};
 
-/// How much may be written to the log before it is cut, in bytes. The volume has 1 GiB, and the largest snapshot far less.
+/// The bytes that may be written to the log before it is compacted. The volume has 1 GiB, and the largest snapshot is far smaller.
 pub const MOST_BYTES: u64 = 64 * 1024 * 1024;
 
-/// How long a snapshot may take to be written, and the log to be cut.
+/// The timeout for writing a snapshot, and for purging the log.
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// The engine ignores a request for a snapshot while it writes another, which may cover less.
+/// The interval between requests for a snapshot. The engine ignores a request while it writes another snapshot, which may cover fewer entries.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
-/// Why the log was not cut.
+/// Why the log was not compacted.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct CutError(String);
@@ -31,7 +30,7 @@ impl CutError {
     }
 }
 
-/// Cuts the log whenever commands of `most` bytes were applied since the last time. Returns when the ledger is closed.
+/// Compacts the log whenever `most` bytes of commands have been applied since the last compaction. Returns when the ledger is closed.
 pub async fn keep_compacting(ledger: Ledger, most: u64) {
     let (mut applied, mut cut_at) = (ledger.applied(), 0);
     while applied.changed().await.is_ok() {
@@ -39,7 +38,7 @@ pub async fn keep_compacting(ledger: Ledger, most: u64) {
         if written - cut_at < most {
             continue;
         }
-        // Also after a failure: what is wrong with a disk would be wrong at the next entry too.
+        // Reset the count even if the compaction fails: a disk fault would still be there at the next entry.
         cut_at = written;
         if let Err(error) = cut(&ledger).await {
             warn!(%error, "log compaction failed, retrying after {most} more bytes");

@@ -1,11 +1,8 @@
-//! Whether this replica holds what the others hold.
+//! Checks that this replica's state equals the state of the other replicas.
 //!
-//! Replicas apply the same entries by the same rules, so they hold the same, unless a disk, a memory or the code has a fault. Each voter asks
-//! the others once a minute for the fingerprint of their state after the same entry ([`hanse_core::fingerprint`]). If a majority agrees on
-//! another one than its own, it gives its replica up. It finds that out by itself: a leader that lies cannot take a replica away.
+//! Replicas apply the same entries by the same rules, so their states are equal unless a disk, the memory or the code has a fault. Once a minute, each voter asks the other voters for the fingerprint of their state after the same entry ([`hanse_core::fingerprint`]). If a majority agrees on a different fingerprint, the voter gives up its replica. Each voter makes this check itself, so a lying leader cannot take a replica away.
 //!
-//! Only voters of the same version are compared: another build may write the same state in other words. With its answer each voter signs its
-//! checkpoint ([`hanse_core::checkpoint`]), which is the same in all versions.
+//! Only voters of the same version are compared, because another build may serialize the same state differently. Each answer also has the voter's signature of its checkpoint ([`hanse_core::checkpoint`]), which is the same in all versions.
 
 use std::time::Duration;
 
@@ -50,7 +47,7 @@ pub async fn keep_comparing(ledger: Ledger, every: Duration) -> Result<(), Unfit
     }
 }
 
-/// So many members get a checkpoint as they join. Later members wait for the next regular checkpoint, and use that of their invitation.
+/// The number of first members that get a new checkpoint when they join. Later members wait for the next regular checkpoint, and use the checkpoint in their invitation.
 const FIRST_MEMBERS: usize = 16;
 
 /// Collects a checkpoint at once when the voters change: members check every certificate against the voters of their last checkpoint.
@@ -81,8 +78,7 @@ pub async fn keep_voters_proven(ledger: Ledger) {
     }
 }
 
-/// Asks all other voters what they hold after the entry at `index`, and publishes the checkpoint there if most of them sign it. `None` if none
-/// answered, or too much has happened here since.
+/// Compares this replica's state after the entry at `index` with all other voters, and publishes the checkpoint at that entry if a majority signs it. Returns `None` if no voter answered, or if the state after that entry is no longer in memory.
 pub(super) async fn compare_once(ledger: &Ledger, index: u64) -> Option<Comparison> {
     let state = ledger.network().state.after(index)?;
     let own = ledger.fingerprint(index)?;
@@ -102,8 +98,7 @@ pub(super) async fn compare_once(ledger: &Ledger, index: u64) -> Option<Comparis
 
 /// Whether all voters answer within a second, and their builds know `level`.
 ///
-/// The ledger has the level that the operator reports which acts on a cluster. Where a member has two, the build of the one that votes may
-/// be older.
+/// The ledger records the level that a member's active operator reports. If a member has two operators, the operator that votes may have an older build.
 pub async fn all_know(ledger: &Ledger, level: Level) -> bool {
     let index = *ledger.applied().borrow();
     let asked = timeout(Duration::from_secs(1), ask_others(ledger, index));
@@ -112,7 +107,7 @@ pub async fn all_know(ledger: &Ledger, level: Level) -> bool {
     })
 }
 
-/// Asks all other voters what they hold after the entry at `index`. Returns how many voters there are, and who answered what.
+/// Asks all other voters for their fingerprint, checkpoint signature and level after the entry at `index`. Returns the number of voters, and each answer with its sender.
 pub(super) async fn ask_others(ledger: &Ledger, index: u64) -> (usize, Vec<(NodeId, Held)>) {
     let voters = {
         let metrics = ledger.raft().server_metrics();

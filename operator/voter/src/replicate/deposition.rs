@@ -1,7 +1,6 @@
-//! Replaces a leader that is still heard but renews leases too late, and keeps a healthy leader in office (docs/adr/0047).
+//! Replaces a leader that is still reachable but renews leases too late, and protects a healthy leader from being replaced (docs/adr/0047).
 //!
-//! The engine refuses every candidate while it hears its leader, unless the request is marked as a transfer. This voter sets that mark
-//! itself, and never takes it from a candidate.
+//! While the engine hears from its leader, it refuses every candidate, unless the vote request is flagged as a leadership transfer. This voter sets that flag itself, and ignores the flag that a candidate sends.
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,7 +30,7 @@ pub(super) enum Stance {
     Opposed,
 }
 
-/// This voter's opinion of its leader. Clones are the same.
+/// This voter's opinion of its leader. Clones share the state.
 #[derive(Clone)]
 pub(super) struct Deposition {
     started: Instant,
@@ -43,7 +42,7 @@ struct Opinion {
     renewals: Renewals,
     /// The vote of the leader that was heard last.
     leader: Option<Vote>,
-    /// The vote of a leader that hands over, and its successor.
+    /// The vote of a leader that is transferring its leadership, and the node id of its successor.
     transfer: Option<(Vote, u64)>,
 }
 
@@ -62,7 +61,7 @@ impl Deposition {
         action(&mut self.opinion.lock().renewals, self.started.elapsed())
     }
 
-    /// The leader with this vote was heard.
+    /// Records a message from the leader whose vote is `leader`.
     pub(super) fn follow(&self, leader: Vote) {
         let mut opinion = self.opinion.lock();
         opinion.leader = Some(leader);
@@ -70,7 +69,7 @@ impl Deposition {
         opinion.renewals.follow(leader.leader_id.term, now);
     }
 
-    /// The leader with this vote hands over to `successor`.
+    /// Records that the leader whose vote is `leader` transfers its leadership to `successor`.
     pub(super) fn transfer(&self, leader: Vote, successor: u64) {
         self.opinion.lock().transfer = Some((leader, successor));
     }
@@ -88,14 +87,14 @@ impl Deposition {
         if has_led && opinion.renewals.has_withdrawn(term, now) {
             return Stance::Opposed;
         }
-        // A leader that a single voter has challenged stands again, and keeps the votes of followers without a complaint.
+        // A leader that a single voter has challenged runs for re-election, and keeps the votes of the followers that have no complaint.
         if leader == *own && has_led != opinion.renewals.complains(term, now) {
             return Stance::Open;
         }
         Stance::Neutral
     }
 
-    /// Asks the other voters to replace the leader whenever it is late. Ends when there is no engine any more.
+    /// Asks the other voters to replace the leader whenever it is late. Returns when the engine is gone.
     pub(super) async fn keep(self, network: Network, engine: impl Fn() -> Option<Raft>) {
         loop {
             let planned = self.renewals(|renewals, now| {
@@ -111,7 +110,7 @@ impl Deposition {
         }
     }
 
-    /// Whether this voter, whose vote is `own`, follows a leader that it wants replaced. It had `planned` to look earlier or now.
+    /// Whether this voter, whose vote is `own`, follows a leader that it wants replaced. `planned` is the time for which this check was scheduled.
     fn complains(&self, own: &Vote, planned: Duration) -> bool {
         let (mut opinion, now) = (self.opinion.lock(), self.started.elapsed());
         if opinion.leader != Some(*own) {
@@ -130,7 +129,7 @@ impl Deposition {
         opinion.renewals.complains(own.leader_id.term, now)
     }
 
-    /// Stands for election if most voters would replace the leader whose vote is `leader`. The engine would not even ask them.
+    /// Starts an election if a majority would replace the leader whose vote is `leader`. The engine itself would not even send a pre-vote.
     async fn stand(&self, network: &Network, raft: &Raft, leader: Vote) -> Option<()> {
         let position =
             |state: &RaftState<TypeConfig>| (*state.vote_ref(), state.log_ids.last().copied());

@@ -1,7 +1,6 @@
-//! Has this voter stand for election when its leader is silent for too long ([`hanse_core::election`]), and send heartbeats while it leads.
+//! Starts an election when the leader has been silent for too long ([`hanse_core::election`]), and sends heartbeats while this voter is the leader.
 //!
-//! The engine's own timeouts are off. They are drawn between two fixed numbers, and counted from the end of its leader's lease: longer than
-//! a quiet network needs, and too short on a bad one.
+//! The engine's own election timeouts are disabled. They are drawn from a fixed range, and count from the end of the leader's lease, so they are too long for a stable network and too short for a bad network.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,7 +15,7 @@ use tracing::info;
 
 use super::{engine::TypeConfig, machine::Raft};
 
-/// What this voter has heard of its leaders. Clones are the same.
+/// This voter's election timer. Clones share the state.
 #[derive(Clone)]
 pub(super) struct Elections {
     started: Instant,
@@ -40,12 +39,12 @@ impl Elections {
         self.terms.lock().admits(own, asked, self.started.elapsed())
     }
 
-    /// The leader of `term` sent something that this voter followed.
+    /// Records that this voter accepted a message from the leader of `term`.
     pub(super) fn heard(&self, term: u64) {
         self.silence.lock().heard(self.started.elapsed(), term);
     }
 
-    /// This voter waits for a leader from now on.
+    /// Restarts the election timer.
     pub(super) fn begin(&self) {
         self.silence.lock().begin(self.started.elapsed());
     }
@@ -56,13 +55,12 @@ impl Elections {
         heard.map(|at| self.started + at)
     }
 
-    /// For how long its leader may be silent before this voter stands for election.
+    /// Returns the election timeout: how long the leader may be silent before this voter starts an election.
     pub(super) fn patience(&self) -> Duration {
         self.silence.lock().patience()
     }
 
-    /// Stands for election whenever it is this voter's turn. `seated`: whether it had a vote when it started; another one waits until its
-    /// seat is committed. A leader that `defends` its office against a challenger stands again at once. Ends when there is no engine any more.
+    /// Starts an election whenever it is this voter's turn. `seated` says whether the node was a voter at startup; otherwise it waits until its seat is committed. While `defends` returns true, a leader that stepped down for a challenger starts a new election at once. Returns when the engine is gone.
     pub(super) async fn keep(
         self,
         mut seated: bool,
@@ -81,7 +79,7 @@ impl Elections {
                 }
                 self.begin();
                 if let Some(raft) = engine().filter(|_| defends()) {
-                    // An engine that has stopped ends this loop in its next turn.
+                    // If the engine has stopped, the next iteration ends this loop.
                     let _ = raft.trigger().elect(true).await;
                 }
                 continue;
@@ -92,14 +90,14 @@ impl Elections {
             if place_of(&metrics.borrow_watched(), &mut seated, stands_last()) != Some(place) {
                 continue;
             }
-            // It asks first whether it would be elected, so that it disturbs no leader that others hear.
+            // The election starts with a pre-vote, so that it does not disturb a leader that other voters still hear.
             if self.is_due(place, due) && raft.trigger().elect(true).await.is_err() {
                 return;
             }
         }
     }
 
-    /// Whether to stand now, at a time that was to be `planned`.
+    /// Whether to start an election now. `planned` is the time for which this check was scheduled.
     fn is_due(&self, place: u32, planned: Duration) -> bool {
         let now = self.started.elapsed();
         let mut silence = self.silence.lock();
@@ -121,7 +119,7 @@ impl Elections {
     }
 }
 
-/// This voter's place in the line of those who would follow the leader; `None` while it leads or has no vote. A witness `stands_last`.
+/// Returns this voter's position in the leader's line of succession, or `None` while it is the leader or has no vote. `stands_last` is set for a witness, which comes after all other voters.
 fn place_of(
     metrics: &RaftServerMetrics<TypeConfig>,
     seated: &mut bool,
@@ -139,7 +137,7 @@ fn place_of(
     Some(if stands_last { line + 1 + place } else { place })
 }
 
-/// Has the leader send its heartbeats until there is no engine any more. The engine sends none while it does not lead.
+/// Triggers the engine's heartbeats until the engine is gone. The engine sends heartbeats only while it is the leader.
 pub(super) async fn beat(engine: impl Fn() -> Option<Raft>) {
     while let Some(raft) = engine() {
         if raft.trigger().heartbeat().await.is_err() {

@@ -1,4 +1,4 @@
-//! The format of the log on disk: one byte for the version, then a message of `raft.proto`. That of the state is hanse-core's.
+//! The format of the log on disk: one byte for the version, then a message of `raft.proto`. hanse-core defines the format of the state.
 //! The consensus engine's types are never written to disk, so that an upgraded engine can read existing files.
 
 use hanse_operator_member::peer::proto::raft as proto;
@@ -57,7 +57,7 @@ pub(super) fn decode_entry(bytes: &[u8]) -> Result<Entry, DecodeError> {
     wire::read_entry(message(bytes)?).map_err(DecodeError::Inconsistent)
 }
 
-/// Encoded entries that are written together, and up to where all are committed.
+/// Encodes a batch of already encoded entries that are written together, with the committed position.
 pub(super) fn encode_batch<'a>(
     committed: Option<&LogId>,
     entries: impl Iterator<Item = &'a [u8]>,

@@ -33,9 +33,9 @@ pub type Vote = openraft::alias::VoteOf<TypeConfig>;
 pub type Membership = openraft::Membership<u64, VoterNode>;
 /// Voters and learners, with the log entry that set them.
 pub type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
-/// What a snapshot covers.
+/// The metadata of a snapshot: its last log id and its membership.
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
-/// A snapshot: what it covers, and the encoded state.
+/// A snapshot: its metadata and the encoded state.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, bytes::Bytes>;
 
 /// The content of a log entry: a command, and the wall clock of the leader that received it.
@@ -95,10 +95,10 @@ const SNAPSHOT_EVERY_ENTRIES: u64 = 5_000;
 /// one.
 const SNAPSHOT_LAG_ENTRIES: u64 = 10_000;
 
-/// Entries in one message; their bytes are limited by the log store.
+/// The maximum number of entries in one message. The log store limits their bytes.
 const APPEND_ENTRIES: u64 = 128;
 
-/// A whole snapshot must travel in this time: 500 MB over 150 Mbit/s.
+/// The timeout for sending a whole snapshot: 500 MB over 150 Mbit/s.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The engine's settings.
@@ -106,11 +106,11 @@ pub(super) fn config() -> Result<Config, openraft::ConfigError> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     Config {
         cluster_name: "hanse".into(),
-        // `elections` has heartbeats sent more often: this is also how long an answer may take.
+        // The engine also uses this interval as the timeout for an answer. `elections` triggers heartbeats more often.
         heartbeat_interval: millis(ANSWERS_WITHIN),
-        // The engine requires a number in between. It starts no election by itself, and waits so long for votes.
+        // The engine requires a value between `heartbeat_interval` and `election_timeout_max`. It starts no election itself, and uses this value as the timeout for votes.
         election_timeout_min: millis((ANSWERS_WITHIN + LEADER_LEASE) / 2),
-        // For so long a voter that heard its leader votes for nobody else.
+        // For this long after a message from its leader, a voter votes for no other candidate.
         election_timeout_max: millis(LEADER_LEASE),
         install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(SNAPSHOT_EVERY_ENTRIES),
@@ -118,7 +118,7 @@ pub(super) fn config() -> Result<Config, openraft::ConfigError> {
         max_payload_entries: APPEND_ENTRIES,
         // A voter that was partitioned asks for a pre-vote first, so that it does not disturb a working leader.
         enable_pre_vote: Some(true),
-        // `elections` says when.
+        // The module `elections` starts the elections.
         enable_elect: false,
         // A leader that restarts has lost its decisions and its followers' leases: it starts a new term.
         enable_leader_restore: Some(false),

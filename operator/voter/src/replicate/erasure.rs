@@ -1,4 +1,4 @@
-//! Erases the entries and snapshots in which Secret values stood in clear, once the workloads are sealed or gone.
+//! Erases the log entries and snapshots that held Secret values in plaintext, once the workloads are sealed (encrypted) or deleted.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use tracing::{info, warn};
 
 use super::{compaction::cut, comparison::ask_others, ledger::Ledger};
 
-/// Workloads are sealed one after the other.
+/// The delay before the first erasure. Workloads are sealed one after the other, and the delay lets one erasure cover several.
 const GATHER: Duration = Duration::from_secs(5);
 
-/// The longest pause between two erasures. It doubles with each, because any owner can cause the next.
+/// The maximum delay between two erasures. The delay doubles with each erasure, because any owner can trigger the next erasure.
 const LONGEST_PAUSE: Duration = Duration::from_mins(10);
 
 /// For how long an erasure waits for a voter that lacks entries. Such a voter could otherwise return only by a snapshot, which most voters
@@ -53,7 +53,7 @@ pub(super) async fn all_voters_are_current(ledger: &Ledger) -> bool {
     answers.len() + 1 >= voters
 }
 
-/// Returns the index up to which no entry and no older snapshot is left in the files.
+/// Compacts the log and overwrites the freed space. Returns the index up to which the files hold no entry and no older snapshot.
 pub(super) async fn erase(ledger: &Ledger) -> anyhow::Result<u64> {
     let index = *ledger.applied().borrow();
     cut(ledger).await?;

@@ -14,11 +14,11 @@ use super::{encoding::encode_snapshot_meta, engine::Snapshot};
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Fact {
-    /// The caller leads.
+    /// The caller is the leader.
     Mandate(Mandate),
     /// These voters may succeed the current voters.
     Handover(Handover),
-    /// The snapshot at the index of the request. Each voter hashes its own.
+    /// The snapshot at the index of the request. Each voter hashes its own state.
     Snapshot,
     /// A member's statement, with its nonce.
     Statement(Statement, Digest),
@@ -26,7 +26,7 @@ pub(super) enum Fact {
     Time(u64),
 }
 
-/// The bytes that voters sign of a snapshot.
+/// Returns the message that voters sign to certify `snapshot`.
 pub(super) fn snapshot_message(federation: &FederationId, snapshot: &Snapshot) -> Vec<u8> {
     let meta = Sha256::digest(encode_snapshot_meta(&snapshot.meta));
     [

@@ -1,4 +1,4 @@
-//! What a replica holds after an entry, as one number, for other voters to compare with theirs.
+//! Hashes a replica's state after an entry, so that voters can compare their replicas.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,7 +11,7 @@ use super::machine::SharedState;
 /// How long an answer may take: a voter that has not applied the entry yet waits for it.
 pub(super) const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 
-/// The version whose replicas are compared.
+/// The version of this build. Only replicas of the same version are compared.
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The fingerprints of one replica.
@@ -19,7 +19,7 @@ pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub(super) struct Fingerprints(Arc<Mutex<Fingerprint>>);
 
 impl Fingerprints {
-    /// The fingerprint after the entry at `index`; `None` if that is not one of the last.
+    /// Returns the fingerprint of the state after the entry at `index`, or `None` if that state is no longer in memory.
     pub(super) fn at(&self, state: &SharedState, index: u64) -> Option<Digest> {
         let state = state.after(index)?;
         Some(blocking(|| self.0.lock().of(&state)))

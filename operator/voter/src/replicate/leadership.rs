@@ -1,4 +1,4 @@
-//! Who leads, and whom the leader hears, by what the engine reports.
+//! Derives the current leader, and the voters that answer it, from the engine's metrics.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -32,7 +32,7 @@ fn leadership_of(metrics: &RaftServerMetrics<TypeConfig>) -> Leadership {
     }
 }
 
-/// The voters that have answered this leader nothing for so long, or nothing yet.
+/// Returns the voters that have not answered this leader within `long`, or have never answered it.
 pub(super) fn silent_voters(metrics: &RaftMetrics<TypeConfig>, long: Duration) -> BTreeSet<NodeId> {
     let answers = |voter: &u64| {
         let heard = metrics.heartbeat.as_ref();

@@ -60,21 +60,21 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The settings of a ledger.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// The directory of its databases.
+    /// The directory of the ledger's databases.
     pub directory: Arc<dyn Directory>,
-    /// The federation it is the ledger of.
+    /// The federation that the ledger belongs to.
     pub federation: FederationId,
-    /// This voter: the log index of its `Volunteer`, or [`hanse_core::state::FOUNDER_NODE`].
+    /// This voter's node id: the log index of its `Volunteer` command, or [`hanse_core::state::FOUNDER_NODE`].
     pub node: NodeId,
-    /// Signs checkpoints.
+    /// The key that signs checkpoints.
     pub key: PrivateKey,
-    /// Whether the ledger has just given it this number, or the founding has not ended: only then its files may be missing.
+    /// Whether the ledger has just assigned this node id, or the founding has not finished. Only then may the replica's files be missing.
     pub is_new: bool,
     /// The newest level that this build knows.
     pub level: Level,
-    /// How far this replica was, if something else than its files says so.
+    /// The position that this replica had reached, if a record outside its files exists.
     pub was: Option<Mark>,
-    /// The voters that this member knows, whatever this replica has.
+    /// The voters that this member knows of, independent of this replica's state.
     pub known_voters: KnownVoters,
 }
 
@@ -114,8 +114,7 @@ impl Shared {
 }
 
 impl Ledger {
-    /// Opens the ledger in `settings.directory`, creating an empty one for a new node. An empty one does nothing until it is
-    /// [`found`](Self::found)ed or a leader sends it entries.
+    /// Opens the ledger in `settings.directory`, and creates an empty replica for a new node. An empty replica does nothing until it is [`found`](Self::found)ed or a leader sends it entries.
     pub async fn open(
         settings: Settings,
         dialer: Arc<dyn Dialer>,
@@ -125,7 +124,7 @@ impl Ledger {
         Self::open_for(member, settings, dialer, clock).await
     }
 
-    /// [`open`](Self::open) for a member that rotates its key and believes voters already.
+    /// Like [`open`](Self::open), for a member that can rotate its key and already trusts a set of voters.
     pub async fn open_for(
         member: Arc<dyn OwnMember>,
         settings: Settings,
@@ -139,7 +138,7 @@ impl Ledger {
             ..
         } = settings;
         let directory = settings.directory.as_ref();
-        // The log last: who finds it finds the snapshots too, unless they were lost.
+        // Create the log last, so that the snapshot file exists whenever the log does, unless that file was lost.
         let snapshots = StateStore::open(directory, is_new).map_err(LedgerError::OpenState)?;
         let log = LogStore::open(directory, federation, node, is_new);
         let log = log.map_err(LedgerError::OpenLog)?;
@@ -208,7 +207,7 @@ impl Ledger {
         }
     }
 
-    /// Whether nothing was ever written: it was not founded, and no leader has sent it entries.
+    /// Whether the replica is empty: the ledger was not founded here, and no leader has sent entries.
     pub async fn is_pristine(&self) -> Result<bool, LedgerError> {
         Ok(!self.raft().is_initialized().await.map_err(stopped)?)
     }
@@ -219,13 +218,13 @@ impl Ledger {
         self.shared.settings.node
     }
 
-    /// The federation this is the ledger of.
+    /// The federation that this ledger belongs to.
     #[must_use]
     pub fn federation(&self) -> FederationId {
         self.shared.settings.federation
     }
 
-    /// The state as applied here: a version that no longer changes.
+    /// Returns an immutable version of the state after the last entry that this replica applied.
     #[must_use]
     pub fn state(&self) -> Arc<State> {
         self.shared.state.latest()
@@ -236,7 +235,7 @@ impl Ledger {
         look(&self.state())
     }
 
-    /// How far this replica is: everything up to there is on disk. Entries that are not applied do not count: another leader may replace them.
+    /// Flushes the log, and returns this replica's durable position. Entries that are not applied yet do not count, because another leader may replace them.
     pub async fn mark(&self) -> Result<Mark, LedgerError> {
         let entry = *self.shared.applied.borrow();
         self.shared.log.flush().await.map_err(stopped)?;
@@ -254,19 +253,19 @@ impl Ledger {
         self.shared.applied.clone()
     }
 
-    /// Who leads. The channel closes when the ledger has stopped.
+    /// Watches the current leader. The channel closes when the ledger has stopped.
     #[must_use]
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.shared.leadership.clone()
     }
 
-    /// When this voter last heard another one lead.
+    /// When this voter last received a message from another voter as leader.
     #[must_use]
     pub fn leader_heard(&self) -> Option<Instant> {
         self.shared.elections.last_heard()
     }
 
-    /// For how long another voter that leads may be silent before this one stands for election.
+    /// Returns how long the leader may be silent before this voter starts an election.
     #[must_use]
     pub fn election_timeout(&self) -> Duration {
         self.shared.elections.patience()
@@ -284,12 +283,12 @@ impl Ledger {
         is_heard.then_some(leadership)
     }
 
-    /// Changes the record by which this voter judges its leader. `change` also gets the present time on the clock of that record.
+    /// Changes this voter's record of the leader's lease renewals. `change` also gets the current time on that record's clock.
     pub(crate) fn renewals(&self, change: impl FnOnce(&mut Renewals, Duration)) {
         self.shared.deposition.renewals(change);
     }
 
-    /// The voters of the current configuration; during a change those of both.
+    /// The voters of the current configuration; during a joint change, the voters of both configurations.
     #[must_use]
     pub fn voters(&self) -> BTreeSet<NodeId> {
         let metrics = self.raft().server_metrics();
@@ -297,7 +296,7 @@ impl Ledger {
         metrics.membership_config.voter_ids().map(NodeId).collect()
     }
 
-    /// The voters that have answered this node, the leader, nothing for so long, or nothing yet.
+    /// Returns the voters that have not answered this leader within `long`, or have never answered it.
     #[must_use]
     pub fn silent_voters(&self, long: Duration) -> BTreeSet<NodeId> {
         leadership::silent_voters(&self.raft().metrics().borrow_watched(), long)
@@ -310,7 +309,7 @@ impl Ledger {
         leadership::hears_quorum(&self.raft().metrics().borrow_watched(), within)
     }
 
-    /// The service that other voters speak to. `caller` returns the key that the transport has proved.
+    /// Returns the gRPC service that other voters call. `caller` returns the key that the transport has authenticated.
     #[must_use]
     pub fn service(&self, caller: CallerKey) -> RaftServer<RaftService> {
         let service = RaftService {
@@ -332,8 +331,7 @@ impl Ledger {
         service.into_server()
     }
 
-    /// Waits until the engine ends, and returns why: mostly a write that failed. It does not begin again;
-    /// [`close`](Self::close) its files and open them anew.
+    /// Waits until the engine stops, and returns the reason, usually a failed write. The engine does not restart: [`close`](Self::close) the ledger and open it again.
     pub async fn ended(&self) -> LedgerError {
         let (mut metrics, mut leadership) = (self.raft().metrics(), self.leadership());
         loop {
@@ -359,7 +357,7 @@ impl Ledger {
         });
     }
 
-    /// Waits until this replica is found to be an older copy, which must not vote. Until it is closed it answers no voter.
+    /// Waits until this replica is found to be an older copy, which must not vote. From then on the replica answers no voter.
     pub async fn rewound(&self) -> Unfit {
         let mut unfit = self.shared.unfit.subscribe();
         match unfit.wait_for(Option::is_some).await.map(|it| *it) {
@@ -415,22 +413,22 @@ impl Ledger {
         halted.and(flushed)
     }
 
-    /// The fingerprint of what this replica holds after the entry at `index`; `None` if that is not one of the last.
+    /// Returns the fingerprint of this replica's state after the entry at `index`, or `None` if that state is no longer in memory.
     pub(super) fn fingerprint(&self, index: u64) -> Option<Digest> {
         self.shared.fingerprints.at(&self.shared.state, index)
     }
 
-    /// This replica's checkpoint after the entry at `index`, signed by this voter alone; `None` if that entry is not one of the last.
+    /// Returns this replica's checkpoint after the entry at `index`, signed only by this voter, or `None` if the state after that entry is no longer in memory.
     pub(super) fn checkpoint(&self, index: u64) -> Option<(SignedCheckpoint, Tree)> {
         self.shared.checkpoints.at(&self.shared.state, index)
     }
 
-    /// Takes over a checkpoint with the signatures of others.
+    /// Publishes a checkpoint with the other voters' signatures, if they are a majority.
     pub(super) fn publish(&self, signed: SignedCheckpoint, tree: Tree, ancestry: Ancestry) {
         self.shared.checkpoints.publish(signed, tree, ancestry);
     }
 
-    /// The newest checkpoint that most voters signed, as far as this one knows.
+    /// Watches the newest checkpoint that this voter knows to be signed by a majority.
     #[must_use]
     pub fn proven(&self) -> watch::Receiver<Option<Arc<Proven>>> {
         self.shared.checkpoints.newest()
@@ -450,7 +448,7 @@ impl Ledger {
         (&self.shared.log, &self.shared.snapshots)
     }
 
-    /// The lines to the other voters.
+    /// Returns the factory for connections to the other voters.
     pub(super) fn network(&self) -> Network {
         self.shared.network.clone()
     }
@@ -466,8 +464,7 @@ impl Ledger {
         self.shared.clock.now_ms()
     }
 
-    /// Stands for election whenever it is this voter's turn. A joiner does not before it is a voter of a committed configuration. The only
-    /// voter need not wait: there are no others to disturb.
+    /// Starts the tasks for elections and heartbeats. A joining node starts no election before it is a voter in a committed configuration. A sole voter starts an election at once, because it can disturb no other voter.
     async fn take_part_in_elections(&self) -> Result<(), LedgerError> {
         let node = self.node().0;
         let voters: BTreeSet<u64> = self
@@ -496,7 +493,7 @@ impl Ledger {
     }
 }
 
-/// Whether a replica that has everything up to `entry` is as far as it was.
+/// Fails if a replica whose log ends at `entry` is behind the position in `settings.was`.
 fn check_age(settings: &Settings, log: &LogStore, entry: u64) -> Result<(), LedgerError> {
     let is = mark(settings, log, entry)?;
     match settings.was.filter(|was| is.is_older_than(was)) {
@@ -505,7 +502,7 @@ fn check_age(settings: &Settings, log: &LogStore, entry: u64) -> Result<(), Ledg
     }
 }
 
-/// How far a replica is that has everything up to `entry`.
+/// Returns the position of a replica that has all entries up to `entry`.
 fn mark(settings: &Settings, log: &LogStore, entry: u64) -> Result<Mark, LedgerError> {
     let vote = log.vote().map_err(stopped)?;
     Ok(Mark {

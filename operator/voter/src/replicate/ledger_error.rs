@@ -34,8 +34,7 @@ pub enum LedgerError {
 }
 
 impl LedgerError {
-    /// Whether what this replica voted for, or what was decided, is lost or wrong: it must not vote again, and its member needs
-    /// another seat.
+    /// Whether this replica's vote or committed entries are lost or wrong. Such a replica must not vote again, and its member needs a new seat.
     #[must_use]
     pub fn is_loss(&self) -> bool {
         matches!(

@@ -1,15 +1,13 @@
-//! The log on disk: entries by index, and the few marks that must be stored with them.
+//! The log on disk: the entries by index, and the metadata ("marks") that must be stored with them, such as the vote.
 //!
 //! ```text
 //!  append ──► recent ──► log.tail: one write for all that wait ──┐ once it is full
 //!  vote, truncate, purge ──────────────────────────────────────► log.redb: one transaction, which takes over the tail
 //! ```
 //!
-//! Writes reach stable storage in the order of the engine's calls: an entry never overtakes a vote. Entries can be read before they
-//! are there, and the engine is told when they are ([`recent`](super::recent)); everything else is there when the call returns. The
-//! committed position is the exception: it only shortens a restart, so it is written with the next entries instead of by itself.
+//! Writes reach stable storage in the order of the engine's calls: an entry never overtakes a vote. Appended entries are readable before they are durable, and a callback tells the engine when they are durable ([`recent`](super::recent)). All other writes are durable when the call returns, except for the committed position. That position only shortens a restart, so it is written with the next entries.
 //!
-//! [`open`]: whose log it is, and whether it is whole.
+//! [`open`] checks the log's owner and its integrity.
 
 mod open;
 
@@ -50,15 +48,13 @@ const VOTE: &str = "vote";
 const COMMITTED: &str = "committed";
 const PURGED: &str = "purged";
 const ERASED: &str = "erased";
-/// The key of the tail's round.
+/// The mark that holds the key of the tail's current round.
 const TAIL: &str = "tail";
 
-/// The bytes of entries read at once, as for one message to a follower, the last entry not counted. With it, a message stays below
-/// [`super::network::MAX_MESSAGE_BYTES`].
+/// The maximum bytes of entries in one read, as for one message to a follower, unless a single entry is larger. This limit keeps a message below [`super::network::MAX_MESSAGE_BYTES`].
 pub(super) const READ_BYTES: usize = 4 * 1024 * 1024;
 
-/// The bytes of entries after which a purge compacts the file too. There is little in it then, and what is deleted would keep its room for
-/// ever.
+/// The bytes of entries after which a purge also compacts the file. The file holds little data right after a purge, and without compaction it would never shrink.
 const COMPACT_AFTER: usize = 32 * 1024 * 1024;
 
 /// The log. Clones share it.
@@ -74,7 +70,7 @@ struct Shared {
     tail: Mutex<Option<Tail>>,
     committed: Mutex<Committed>,
     recent: Recent,
-    /// The bytes of entries that the tables took over since the file was compacted.
+    /// The bytes of entries that were written to the tables since the file was compacted.
     taken: AtomicUsize,
 }
 
@@ -86,7 +82,7 @@ struct Committed {
 }
 
 impl LogStore {
-    /// Writes what is only in memory: entries, and the committed position, at which a voter that is shut down then restarts.
+    /// Writes the entries and the committed position that are only in memory. A voter that shuts down afterwards restarts at that position.
     pub async fn flush(&self) -> Result<(), io::Error> {
         self.shared.recent.idle().await;
         if self.committed().stored {
@@ -95,7 +91,7 @@ impl LogStore {
         self.write(|_, _| Ok(()))
     }
 
-    /// The index up to which [`wipe`](Self::wipe) has left nothing.
+    /// The index up to which [`wipe`](Self::wipe) has erased all entries.
     pub(super) fn erased_up_to(&self) -> Option<u64> {
         self.mark(ERASED, |bytes| {
             Ok(bytes.try_into().map_or(0, u64::from_be_bytes))
@@ -126,7 +122,7 @@ impl LogStore {
         self.shared.committed.lock()
     }
 
-    /// One transaction over both tables, which also take over the tail and the committed position.
+    /// Runs `work` in one transaction over both tables. The transaction also moves the tail's entries into the tables, and stores the committed position.
     fn write(
         &self,
         work: impl FnOnce(
@@ -134,7 +130,7 @@ impl LogStore {
             &mut Table<'_, &'static str, &'static [u8]>,
         ) -> Result<(), io::Error>,
     ) -> Result<(), io::Error> {
-        // Nothing is added to the tail until a new round begins; and nothing ever after a failure, because nobody knows then which key is stored.
+        // Taking the tail blocks appends until the new round begins. After a failure the tail stays closed, because it is unknown which key is stored.
         let mut slot = self.shared.tail.lock();
         let mut tail = slot.take().ok_or_else(closed)?;
         let (recent, key) = (self.shared.recent.within(&..), Tail::new_key());
@@ -161,7 +157,7 @@ impl LogStore {
         Ok(())
     }
 
-    /// The committed position is on disk as it was when that was written.
+    /// Records that `position` was written as the committed position. The current position may have advanced since.
     fn note_stored(&self, position: Option<LogId>) {
         let mut committed = self.committed();
         committed.stored = committed.position == position;
@@ -179,12 +175,12 @@ impl LogStore {
         })
     }
 
-    /// What this voter last voted for.
+    /// Returns this voter's stored vote.
     pub(super) fn vote(&self) -> Result<Option<Vote>, io::Error> {
         self.mark(VOTE, encoding::decode_vote)
     }
 
-    /// Makes an empty log begin after `last`, as if all up to there had been purged, with this vote.
+    /// Stores `vote`, and makes an empty log begin after `last`, as if all entries up to `last` had been purged.
     pub(super) fn begin_after(&self, last: &LogId, vote: &Vote) -> Result<(), io::Error> {
         let marks_of = [
             (PURGED, encoding::encode_log_id(last)),
@@ -198,7 +194,7 @@ impl LogStore {
         })
     }
 
-    /// Its last entry, also if that was purged.
+    /// Returns the id of the last entry, even if that entry was purged.
     pub(super) fn last(&self) -> Result<Option<LogId>, io::Error> {
         let recent = self.shared.recent.within(&..);
         if let Some(value) = recent.values().next_back() {
@@ -218,13 +214,13 @@ impl LogStore {
         })
     }
 
-    /// The entries in `range`, until their bytes exceed `most_bytes`; the first one whatever its size.
+    /// Returns the entries in `range`, up to a total of `most_bytes`. The first entry is returned whatever its size.
     pub(super) fn entries(
         &self,
         range: impl RangeBounds<u64>,
         most_bytes: usize,
     ) -> Result<Vec<Entry>, io::Error> {
-        // Looked at before the tables: what is written there meanwhile is in both, and never in neither.
+        // Read the recent entries before the tables: an entry that moves to the tables meanwhile is then seen twice, and is never missed.
         let recent = self.shared.recent.within(&range);
         let first = recent.keys().next().copied().unwrap_or(u64::MAX);
         let mut entries = Vec::new();
@@ -237,7 +233,7 @@ impl LogStore {
             }
             Ok::<_, io::Error>(fits)
         };
-        // They follow one another, so that the tables have nothing that comes after the first of these.
+        // Entries are contiguous, so the tables are not needed if the range starts at the first recent entry.
         let is_in_memory = range.start_bound() == Bound::Included(&first);
         let fits = is_in_memory
             || self.shared.store.read(|transaction| {
@@ -262,7 +258,7 @@ impl LogStore {
         Ok(entries)
     }
 
-    /// Writes what was appended, all that waits at a time, until nothing waits.
+    /// Writes the appended entries until none are pending. Each write takes all pending entries.
     async fn write_appended(self) {
         while let Some((rows, callbacks)) = self.shared.recent.next() {
             // After a panic the engine has to hear of a failure, or it would wait for ever.
@@ -274,18 +270,18 @@ impl LogStore {
                     Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
                 });
             }
-            // Others get their turn between two writes, on a runtime of one thread as well.
+            // Let other tasks run between two writes, even on a single-threaded runtime.
             tokio::task::yield_now().await;
         }
     }
 
-    /// Writes entries to the tail, or all that are recent to the tables.
+    /// Writes `rows` to the tail. If the tail is full, moves all recent entries to the tables instead.
     fn write_rows(&self, rows: &Rows) -> Result<(), io::Error> {
         let position = self.committed().position;
         let entries = rows.values().map(|bytes| &bytes[..]);
         let batch = encoding::encode_batch(position.as_ref(), entries);
         let has_room = blocking(|| {
-            // Nothing is written after a failure: it would follow a gap.
+            // After a failure the tail stays closed, because a later write would follow a gap.
             let mut slot = self.shared.tail.lock();
             let mut tail = slot.take().ok_or_else(closed)?;
             let has_room = tail.append(&batch)?;

@@ -29,11 +29,10 @@ use super::{
 /// How many of the last versions of the state are kept.
 const RECENT: usize = 64;
 
-/// They share what did not change, so that the others cost the memory of what was written in between: so many bytes at most.
+/// The maximum bytes of commands between the oldest and the newest kept version. The versions share unchanged data, so these bytes bound the memory of the older versions.
 const RECENT_BYTES: u64 = 2 * 1024 * 1024;
 
-/// The newest state, for all readers. They look at a version that no longer changes: neither waits an entry for a reader, nor a
-/// reader for an entry. The last versions, the oldest first.
+/// The last versions of the state, the oldest first, shared with all readers. Each version is immutable, so applying an entry and reading never wait for each other.
 #[derive(Debug, Clone, Default)]
 pub struct SharedState(Arc<RwLock<VecDeque<Version>>>);
 
@@ -41,7 +40,7 @@ pub struct SharedState(Arc<RwLock<VecDeque<Version>>>);
 pub(super) struct Version {
     pub(super) state: Arc<State>,
     meta: Arc<SnapshotMeta>,
-    /// The bytes of all commands that were applied until then, since the machine was opened.
+    /// The bytes of all commands that were applied from the opening of the machine up to this version.
     bytes: u64,
 }
 
@@ -91,11 +90,11 @@ impl SharedState {
         Some(found.clone())
     }
 
-    /// Publishes the state after a command of so many bytes.
+    /// Publishes the state after a command of `command` bytes.
     fn publish(&self, state: &State, meta: SnapshotMeta, command: usize) {
         let bytes = self.bytes_applied() + command as u64;
         let state = Arc::new(state.clone());
-        // The oldest versions may be the last copies of much: they are dropped after the lock is free.
+        // Dropping the oldest versions may free much memory, so they are dropped after the lock is released.
         let oldest: Vec<_> = {
             let mut versions = self.0.write();
             versions.push_back(Version {
@@ -190,7 +189,7 @@ impl Machine {
         self.membership = meta.last_membership.clone();
     }
 
-    /// Fails before an entry at a level that this build does not know: another build decides what it does.
+    /// Applies one entry. Fails if the state is at a level that this build does not know, because only a newer build knows the entry's effect.
     fn apply_entry(&mut self, entry: &Entry) -> Result<Option<Outcome>, AboveLevel> {
         AboveLevel::check(self.state.level, self.known)?;
         let leader = entry.log_id.committed_leader_id();

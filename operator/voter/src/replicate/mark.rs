@@ -1,24 +1,24 @@
-//! How far a replica was, in a few bytes that are kept elsewhere than on its volume: an older copy of the volume does not have as much.
+//! A replica's position, in a few bytes that are stored outside its volume. An older copy of the volume is behind that position, and so can be detected.
 
 use std::{fmt, str::FromStr};
 
 use hanse_core::id::{FederationId, NodeId};
 
-/// A position that the same replica never goes back from: what it says was on disk.
+/// A position that was durable on a replica's disk, so the replica must never be behind it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mark {
-    /// Whose ledger.
+    /// The federation of the ledger.
     pub federation: FederationId,
-    /// Its seat.
+    /// The replica's seat.
     pub node: NodeId,
-    /// The term of its last vote.
+    /// The term of the replica's last vote.
     pub term: u64,
-    /// The last entry that it applied.
+    /// The index of the last entry that the replica applied.
     pub entry: u64,
 }
 
 impl Mark {
-    /// Whether a replica that is here is an older copy, if one in the same cluster `was` there. One of another federation says nothing.
+    /// Whether a replica at this position is an older copy, given that a replica in the same cluster had reached `was`. A mark of another federation is ignored.
     #[must_use]
     pub fn is_older_than(&self, was: &Self) -> bool {
         let is_behind = self.term < was.term || self.entry < was.entry;

@@ -33,24 +33,23 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// How long one step may take. A snapshot has to be written, or a change committed by both quorums.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A learner this many entries behind has caught up: the rest fits in one message.
+/// A learner that is at most this many entries behind has caught up, because the rest fits into one message.
 const CAUGHT_UP_ENTRIES: u64 = 128;
 
-/// A voter that has answered nothing for so long is silent. Longer than an election, and than a disk may be slow.
+/// A voter that has not answered for this long counts as silent. The time is longer than an election or a disk stall.
 pub const SILENT_VOTER_AFTER: Duration = Duration::from_secs(10);
 
 /// When the leader replaces a node, and after which time the node may return.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Patience {
-    /// A voter that has answered nothing for so long is silent.
+    /// A voter that has not answered for this long counts as silent.
     pub silent_voter: Duration,
     /// A voter without a lease, or silent, for this long is replaced if another member can become a voter. Longer than a
     /// reboot or an upgrade takes.
     pub lost_voter: Duration,
     /// A learner that has not caught up within this time is replaced by another. Longer than a snapshot may take.
     pub slow_learner: Duration,
-    /// After this time at the latest it may become a learner again; at first after a sixteenth of it, and then after twice as long each time.
-    /// An address may take minutes to lead anywhere: a load balancer has to be made, or a name to be known.
+    /// The maximum backoff before a dropped learner may become a learner again. The backoff starts at a sixteenth of this time, and doubles each time. A new address may take minutes to become reachable, until a load balancer exists or a DNS name has propagated.
     pub second_chance: Duration,
 }
 
@@ -94,7 +93,7 @@ pub async fn keep_quorum(ledger: Ledger, patience: Patience) {
     }
 }
 
-/// The work of the leader of one term. It records since when nodes are missing; a new leader starts from zero.
+/// Changes the voters for one term as leader. Records since when each node is missing; a new leader starts that record afresh.
 async fn lead(ledger: &Ledger, patience: Patience) -> Infallible {
     let mut missing = Missing::default();
     let mut pause = PACE;
@@ -121,7 +120,7 @@ async fn take_step(
         // A leader stopped during a joint change: finish it first.
         return change(ledger, ChangeMembers::AddVoterIds([].into())).await;
     }
-    // A learner may believe newer voters or keys than the voters that elected this leader.
+    // A learner may trust newer voters or keys than the voters that elected this leader.
     ledger.mandate(metrics.current_term).await;
     let silent = ledger.silent_voters(patience.silent_voter);
     let mut quorum = quorum_of(&metrics, silent);
@@ -144,7 +143,7 @@ async fn take_step(
         }
         Step::ReplaceVoters(nodes) => {
             let _reconfiguring = ledger.reconfiguring().lock().await;
-            // An entry on its way may raise the level.
+            // An entry that is not applied yet may raise the level.
             let last = ledger.raft().metrics().borrow_watched().last_log_index;
             let _ = ledger
                 .applied()

@@ -54,11 +54,10 @@ pub(super) mod attest;
 mod pipeline;
 mod poll;
 
-/// What the engine is told of the messages of a stream.
+/// The stream of results that the engine gets for its append requests.
 type Outcomes<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
-/// The largest message between voters. The log store stops reading for a message after 4 MiB; the entry that exceeds
-/// the limit may hold a command of 1 MiB, or twice that when every character of it needs an escape.
+/// The size limit of a message between voters. The log store reads at most 4 MiB of entries for one message, or a single larger entry. An entry may hold a command of 1 MiB, or twice that if every character needs an escape.
 pub const MAX_MESSAGE_BYTES: usize = 8 * 1024 * 1024;
 
 /// The size of a snapshot's parts.
@@ -70,7 +69,7 @@ pub trait Dialer: Send + Sync + 'static {
     fn channel(&self, address: &str, key: PublicKey) -> Channel;
 }
 
-/// Creates the lines to the other voters.
+/// Creates a [`Line`], a client, for each other voter.
 #[derive(Clone)]
 pub struct Network {
     pub(super) federation: FederationId,
@@ -101,25 +100,25 @@ impl Network {
     }
 }
 
-/// What a voter says of its replica after one entry.
+/// A voter's answer about its replica's state after one entry.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Held {
-    /// `None` from a voter of another version.
+    /// The fingerprint of the state; `None` from a voter of another version.
     pub(super) fingerprint: Option<Digest>,
-    /// Of its checkpoint; `None` from a voter that signs none yet.
+    /// The voter's signature of its checkpoint; `None` from a voter that does not sign checkpoints yet.
     pub(super) signature: Option<Signature>,
-    /// The newest level that its build knows.
+    /// The newest level that the voter's build knows.
     pub(super) level: Level,
 }
 
-/// Calls one node.
+/// A client for the calls to one node.
 pub struct Line {
     network: Network,
     to: NodeId,
     node: VoterNode,
     /// The last term in which the node has accepted this voter's mandate.
     followed_in: AtomicU64,
-    /// With its address and key.
+    /// The cached gRPC client, with the address and the key that it was created for.
     client: Option<(String, PublicKey, RaftClient<Channel>)>,
 }
 
@@ -171,7 +170,7 @@ impl Line {
         wire::json(&mandate)
     }
 
-    /// The vote that the node answers to a request of `term`. It proves no election, and raises the term by one step at most.
+    /// Sanitizes the vote in the node's answer to a request of `term`. The result is not committed, so it proves no election, and it raises the term by at most `MAX_TERM_STEP`.
     fn tamed(&self, vote: Vote, term: u64) -> Result<Vote, WireError> {
         let state = self.network.state.latest();
         if vote.leader_id.term > term
@@ -187,7 +186,7 @@ impl Line {
         ))
     }
 
-    /// The address in the state, if it has one: Raft's membership keeps the one with which the voter began.
+    /// Returns the node's address, preferably from the state, because Raft's membership keeps the address with which the voter joined.
     fn address(&self) -> Option<String> {
         let state = self.network.state.latest();
         let member = state.member_at(self.to);
@@ -197,7 +196,7 @@ impl Line {
         known.find(|address| !address.is_empty()).cloned()
     }
 
-    /// What the other voter holds after the entry at `index`.
+    /// Asks the node about its state after the entry at `index`.
     pub(super) async fn held(&mut self, index: u64) -> Result<Held, Status> {
         let unreachable = |error: Unreachable<TypeConfig>| Status::unavailable(error.to_string());
         let mut client = self.client().map_err(unreachable)?;
@@ -267,7 +266,7 @@ impl Line {
         request
     }
 
-    /// Reads the answer to `sent`, and remembers what the other voter has said that it has.
+    /// Parses the answer to `sent`, and records the last entry that the other voter acknowledged.
     fn answered(
         &self,
         sent: &Sent,
@@ -286,7 +285,7 @@ impl Line {
             AppendEntriesResponse::PartialSuccess(_) | AppendEntriesResponse::Conflict => {}
             AppendEntriesResponse::HigherVote(vote) => {
                 let vote = self.tamed(*vote, sent.term)?;
-                // The engine asserts this.
+                // The engine asserts that the vote is really higher.
                 let is_higher = vote > Vote::new_committed(sent.term, self.network.from.0);
                 return if is_higher && self.is_heeded() {
                     Ok(AppendEntriesResponse::HigherVote(vote))
@@ -300,7 +299,7 @@ impl Line {
         Ok(answer)
     }
 
-    /// Whether this leader takes over a higher term from the node.
+    /// Whether this leader accepts a higher term from the node.
     fn is_heeded(&self) -> bool {
         let Network {
             notary,
@@ -410,7 +409,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
         let mut client = self.client()?;
         let term = vote.leader_id.term;
         let (snapshot, certificate) = if self.network.state.latest().level >= Level::TRUST {
-            // All voters would hash their states for each attempt to reach a dead node.
+            // Probe the node first. Otherwise all voters would hash their states for each attempt to reach a dead node.
             let probe = AppendEntriesRequest {
                 vote,
                 prev_log_id: None,
@@ -473,7 +472,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
     }
 }
 
-/// The header, then the bytes in order.
+/// Splits a snapshot into messages: the header, then the bytes in order.
 fn parts(header: SnapshotHeader, mut rest: Bytes) -> Vec<SnapshotPart> {
     let mut parts = vec![Part::Header(header)];
     while !rest.is_empty() {

@@ -20,7 +20,7 @@ use super::{
     shunned::Shunned,
 };
 
-/// Shared by the calls of one voter, in both directions.
+/// The state that a voter's outgoing and incoming calls share.
 pub(super) struct Notary {
     pub(super) member: Arc<dyn OwnMember>,
     pub(super) shunned: Shunned,
@@ -29,7 +29,7 @@ pub(super) struct Notary {
     federation: FederationId,
     node: NodeId,
     log: Option<LogStore>,
-    /// The votes for this voter in the newest term that it stood in.
+    /// The votes for this voter in the newest term in which it was a candidate.
     mandate: Mutex<Option<Mandate>>,
 }
 
@@ -52,7 +52,7 @@ impl Notary {
         }
     }
 
-    /// Whether this voter neither hears nor calls `node` for now.
+    /// Whether this voter currently rejects the messages of `node` and sends it none.
     pub(super) fn ignores(&self, state: &State, node: NodeId) -> bool {
         self.shunned.has(state, node) || self.challenges.challenger() == Some(node)
     }
@@ -61,7 +61,7 @@ impl Notary {
         Attestation::sign(&self.member.ring(), message)
     }
 
-    /// This voter's mandate for `term`, with the votes that it has, and without handovers.
+    /// Returns this voter's mandate for `term`: the signed votes that it has collected so far, without handovers.
     pub(super) fn votes(&self, term: u64) -> Mandate {
         let mut newest = self.mandate.lock();
         if let Some(mandate) = newest.as_ref().filter(|it| it.term == term) {
@@ -86,7 +86,7 @@ impl Notary {
         }
     }
 
-    /// The handovers in `state` and in the entries after it. A new leader may need a handover to get it committed.
+    /// Returns the handovers in `state` and in the log entries after it. A new leader may have to present a handover before that handover can be committed.
     pub(super) fn handovers(&self, state: &State) -> Vec<Handover> {
         let mut handovers: Vec<_> = state.trust.handovers.iter().cloned().collect();
         for entry in self

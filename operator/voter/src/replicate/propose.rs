@@ -1,4 +1,4 @@
-//! How a command gets its outcome, and what holds when no outcome arrives.
+//! Proposes a command to the ledger, and waits for its outcome.
 //!
 //! Commands carry a sequence number, so that proposing one again after [`ProposeError::Unavailable`] or
 //! [`ProposeError::TimedOut`] is always safe: the ledger answers a repeated number with its first outcome.
@@ -22,7 +22,7 @@ use super::{
     ledger::Ledger,
 };
 
-/// How long a proposal may take: more than an election, so that a command survives one.
+/// How long a proposal may take: more than an election, so that a command survives an election.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the confirmation of leadership may take. It is one round of heartbeats.

@@ -1,4 +1,4 @@
-//! The newest entries, in memory: those that the log's tables do not have yet.
+//! An in-memory buffer of the newest entries, which are not in the log's tables yet.
 //!
 //! ```text
 //!  append ─► Recent ─► readers: followers get an entry while this voter still writes it
@@ -6,8 +6,7 @@
 //!              └─────► the tables, once the tail is full
 //! ```
 //!
-//! So a decision takes as long as the slower of this disk and the others', not both, and what arrives while the disk is busy shares the
-//! next flush. There are as many as the tail has room for, and those that wait.
+//! The leader's disk and the followers' disks write in parallel, so a commit takes as long as the slower write, not the sum. Entries that arrive while the disk is busy share the next flush. The buffer holds at most the entries that fit into the tail, plus the entries that wait for a write.
 
 use std::{
     collections::BTreeMap,
@@ -24,7 +23,7 @@ use super::engine::TypeConfig;
 /// The bytes of entries by index.
 pub(super) type Rows = BTreeMap<u64, Arc<[u8]>>;
 
-/// What the tables do not have.
+/// The entries that are not in the tables yet.
 #[derive(Default)]
 pub(super) struct Recent {
     entries: Mutex<Entries>,
@@ -34,11 +33,11 @@ pub(super) struct Recent {
 #[derive(Default)]
 struct Entries {
     all: Rows,
-    /// Those that may not be on disk.
+    /// The entries that wait for the next write.
     waiting: Rows,
-    /// Whom to tell when they are, in the order of the appends.
+    /// The callbacks to call when the waiting entries are on disk, in the order of the appends.
     callbacks: Vec<IOFlushed<TypeConfig>>,
-    /// Whether a task writes.
+    /// Whether a writer task is running.
     is_writing: bool,
 }
 
@@ -53,12 +52,12 @@ impl Recent {
         self.entries.lock()
     }
 
-    /// Takes over what the tail has from an earlier process.
+    /// Loads the entries that an earlier process left in the tail.
     pub(super) fn restore(&self, rows: Rows) {
         self.lock().all = rows;
     }
 
-    /// Takes over new entries. Returns whether the caller has to see to it that a task writes them.
+    /// Adds new entries. Returns whether the caller must start a writer task.
     pub(super) fn add(&self, rows: Rows, callback: IOFlushed<TypeConfig>) -> bool {
         let mut entries = self.lock();
         entries.all.extend(rows.clone());
@@ -67,7 +66,7 @@ impl Recent {
         !std::mem::replace(&mut entries.is_writing, true)
     }
 
-    /// All that is to be written next; `None` if there is nothing, and the task ends.
+    /// Takes the entries and callbacks for the next write. Returns `None` if none are waiting; the writer task must then end.
     pub(super) fn next(&self) -> Option<(Rows, Vec<IOFlushed<TypeConfig>>)> {
         let mut entries = self.lock();
         if entries.callbacks.is_empty() {
@@ -79,13 +78,13 @@ impl Recent {
         Some((std::mem::take(&mut entries.waiting), callbacks))
     }
 
-    /// The tables have these.
+    /// Removes the entries in `stored`, which are in the tables now.
     pub(super) fn forget(&self, stored: &Rows) {
         let mut entries = self.lock();
         entries.all.retain(|index, _| !stored.contains_key(index));
     }
 
-    /// Those in `range`.
+    /// Returns the buffered entries in `range`.
     pub(super) fn within(&self, range: &impl RangeBounds<u64>) -> Rows {
         let entries = self.lock();
         let rows = entries
@@ -95,7 +94,7 @@ impl Recent {
         rows.map(|(index, bytes)| (*index, bytes.clone())).collect()
     }
 
-    /// Until no task writes: what is written then overtakes nothing.
+    /// Waits until no writer task runs, so that the caller's next write overtakes no entry.
     pub(super) async fn idle(&self) {
         loop {
             let idle = self.idle.notified();

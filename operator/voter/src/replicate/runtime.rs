@@ -11,7 +11,7 @@ pub use hanse_operator_member::environment::seed_engines_of_this_thread;
 
 type Tokio = TokioRuntime;
 
-/// Tokio's runtime but for [`AsyncRuntime::thread_rng`].
+/// Tokio's runtime, except for [`AsyncRuntime::thread_rng`].
 pub struct Runtime(Tokio);
 
 impl fmt::Debug for Runtime {

@@ -47,11 +47,10 @@ const MAX_SNAPSHOT_BYTES: usize = 512 * 1024 * 1024;
 /// A snapshot must arrive within this time; the sender's limit is the same.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Returns the key that the transport has proved, from a request's extensions.
+/// Returns the key that the transport has authenticated, from a request's extensions.
 pub type CallerKey = fn(&Extensions) -> Result<PublicKey, Status>;
 
-/// Whether a key is that of a voter, by what this member was told last: in its invitation, or by a leader since. It decides about voters
-/// that this replica has read nothing of yet: all of them when it is new, and later those that came while it was away.
+/// Tells whether a key belongs to a voter, according to the latest list that this member got from its invitation or from a leader. This check covers the voters that this replica does not know yet: all voters while the replica is new, and later the voters that joined while it was offline.
 #[derive(Clone)]
 pub struct KnownVoters(pub Arc<dyn Fn(&PublicKey) -> bool + Send + Sync>);
 
@@ -137,7 +136,7 @@ impl RaftService {
             .member_of(key)
             .is_some_and(|(_, member)| matches!(member.lease, Lease::Revoked { .. }));
         let seated = state.member_at(speaker).map(|(_, member)| member.key);
-        // A seat is the index of the entry that gave it. A leader that gave its seat up would have no owner to shun.
+        // A seat is the index of the entry that assigned it, so a past index without a member is a seat that was given up. A leader on such a seat would have no owner to shun.
         let is_given_up =
             seated.is_none() && speaker.0 <= state.index && state.level >= Level::TRUST;
         if revoked || is_given_up || self.notary.ignores(&state, speaker) {
@@ -149,7 +148,7 @@ impl RaftService {
             .membership_config
             .get_node(&speaker.0)
             .cloned();
-        // Every member can get a seat. From `Level::TRUST` on the guard finds out by the handovers whether the seat votes.
+        // Every member can get a seat, but not every seat votes. From `Level::TRUST` on, the checks in `guard` use the handovers to decide whether the seat votes.
         let is_node =
             configured.is_some() || state.voters.contains(&speaker) || state.level >= Level::TRUST;
         match seated.or_else(|| configured?.public_key()) {
@@ -158,7 +157,7 @@ impl RaftService {
         }
     }
 
-    /// Takes over what a leader sends. `extensions` are those of its call.
+    /// Checks a leader's append request, and passes it to the engine. `extensions` belong to the gRPC call.
     async fn take(
         &self,
         extensions: &Extensions,
@@ -206,15 +205,14 @@ impl RaftService {
         }
     }
 
-    /// Whether this replica still has what it acknowledged to the leader that voted `vote`. It must answer nothing otherwise: neither to
-    /// leaders, nor to candidates.
+    /// Fails unless this replica still has the entry that it acknowledged to the leader with `vote`. A replica that lacks the entry must answer neither leaders nor candidates.
     async fn remembers(&self, vote: &Vote, receipt: Receipt) -> Result<(), Status> {
         let acknowledged = Some(receipt.entry);
         let known = self.raft.data_metrics().borrow_watched().last_log;
         if acknowledged <= known {
             return Ok(());
         }
-        // What is known may lag behind the engine.
+        // The metrics may lag behind the engine, so ask the engine itself.
         let now = |state: &RaftState<TypeConfig>| {
             (
                 state.vote_ref().leader_id.term,
@@ -222,7 +220,7 @@ impl RaftService {
             )
         };
         let (term, last) = self.raft.with_raft_state(now).await.map_err(stopped)?;
-        // Leaders since then may have replaced entries.
+        // A later leader may have replaced entries.
         if acknowledged <= last || term > vote.leader_id.term {
             return Ok(());
         }
@@ -347,7 +345,7 @@ impl RaftApi for RaftService {
         let mandate = self.check_candidate(&rpc.vote, &message.mandate).await?;
         rpc.leadership_transfer = self.is_open_to(&rpc.vote).await?;
         let mut response = wire::write_vote_response(&self.raft.vote(rpc).await.map_err(stopped)?);
-        // While the request waited for the engine, this voter may have taken over the candidate's term as a challenged leader.
+        // While the request waited for the engine, this voter may have adopted the candidate's term as a challenged leader.
         // The engine then grants the vote, so the answer is withheld.
         self.admit(&extensions, message.target.as_ref(), speaker)?;
         if response.granted {

@@ -1,4 +1,4 @@
-//! The voters that this voter neither hears nor calls, so that the others elect a leader without them.
+//! The voters that this voter shuns: it rejects their messages and sends them none, so that the other voters elect a leader without them.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,10 +15,10 @@ pub use hanse_operator_member::uplink::PETITION_EVERY;
 /// How long a petition counts, and how long a leader is shunned for a forbidden entry.
 const REMEMBERED: Duration = Duration::from_secs(20);
 
-/// The petitions and offences of the last seconds.
+/// The recent petitions to expel an owner, and the recent offences of leaders.
 #[derive(Debug, Default)]
 pub(super) struct Shunned {
-    /// By the owner to expel, then by petitioner. Both have members, which bounds the table.
+    /// The time of each petition, by the owner to expel and then by the petitioner. Both must have members, which bounds the map.
     petitions: Mutex<BTreeMap<OwnerName, BTreeMap<OwnerName, Instant>>>,
     offenders: Mutex<BTreeMap<NodeId, Instant>>,
 }
@@ -63,7 +63,7 @@ impl Shunned {
                 .filter(|(_, at)| is_recent(at))
                 .map(|(owner, _)| owner.clone()),
         );
-        // Without an owner that has most votes no quorum would be left.
+        // Never shun an owner with a majority of the votes, because no quorum would be left.
         state.passes(&member.owner, &supporters) && !state.has_most_votes(&member.owner)
     }
 }

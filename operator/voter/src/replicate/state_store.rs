@@ -18,7 +18,7 @@ use super::{
     storage::{Store, failed},
 };
 
-/// The file.
+/// The name of the snapshot's database file.
 const FILE: &str = "state.redb";
 
 const SNAPSHOT: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("snapshot");
@@ -26,7 +26,7 @@ const SNAPSHOT: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("snapsho
 const META: &str = "meta";
 const STATE: &str = "state";
 
-/// Below so many bytes the room of larger snapshots is not worth giving back.
+/// The file is compacted only if an earlier snapshot had more than this many bytes. Less space is not worth reclaiming.
 const COMPACT_ABOVE: usize = 32 * 1024 * 1024;
 
 /// Why the snapshots cannot be opened.
@@ -49,8 +49,7 @@ pub struct StateStore {
 }
 
 impl StateStore {
-    /// Opens the snapshots. A file that does not exist is created only for a replica that `is_new`: of any other the log
-    /// may begin where they ended.
+    /// Opens the snapshot file. A missing file is created only if `is_new`, because the log of any other replica may begin after the lost snapshot.
     pub fn open(directory: &dyn Directory, is_new: bool) -> Result<Self, OpenStateError> {
         let exists = Store::exists(directory, FILE, is_new).map_err(OpenStateError::Read)?;
         if !is_new && !exists {
@@ -65,7 +64,7 @@ impl StateStore {
             .map_err(OpenStateError::Read)?;
         Ok(Self {
             store: Arc::new(store),
-            // Nobody knows what an earlier process left in it.
+            // The size of an earlier process's snapshots is unknown, so the first save compacts the file.
             largest: Arc::new(usize::MAX.into()),
         })
     }

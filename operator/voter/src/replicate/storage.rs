@@ -1,9 +1,6 @@
 //! One database and its transactions. Of the ledger, only this module and [`tail`](super::tail) use a disk.
 //!
-//! A [`Directory`] opens databases by file name: from a directory of files on a machine, or from a simulated disk that
-//! loses unsynced writes. Every commit is flushed to stable storage before it returns, with one flush: what a crash leaves of it is told by
-//! its checksum. Who could forge that must choose the bytes, the order in which the disk writes them and the moment of the crash, and so
-//! has the machine already.
+//! A [`Directory`] opens databases by file name: from a directory of files on a machine, or from a simulated disk that loses unsynced writes. Every commit is flushed to stable storage before it returns, with a single flush: a checksum detects a commit that a crash left incomplete. To forge that checksum, an attacker must choose the bytes, the order in which the disk writes them and the moment of the crash, and so already controls the machine.
 
 use std::io;
 
@@ -27,8 +24,7 @@ const CACHE_BYTES: usize = 4 * 1024 * 1024;
 pub(super) struct Store(RwLock<Option<Database>>);
 
 impl Store {
-    /// Whether there is a database `name` in `directory`. One whose creation was cut short is none, and its file would be refused for ever:
-    /// with `is_new` that is emptied.
+    /// Whether the database `name` exists in `directory`. A database whose creation was interrupted does not count. redb would reject its file forever, so the file is truncated if `is_new`.
     pub(super) fn exists(
         directory: &dyn Directory,
         name: &str,
@@ -38,7 +34,7 @@ impl Store {
             return Ok(false);
         }
         let file = directory.file(name)?;
-        // The engine writes these last.
+        // redb writes the first bytes last when it creates a database.
         let mut first = [0; 4];
         if file.len()? >= 4 {
             file.read(0, &mut first)?;
@@ -92,8 +88,7 @@ impl Store {
         work(&database.begin_read().map_err(failed)?)
     }
 
-    /// Gives the room of what was deleted back to the file system, as far as it can be moved to the end. All other calls wait meanwhile, for
-    /// as long as it takes to copy what is left.
+    /// Returns the space of deleted data to the file system, as far as that space can be moved to the end of the file. All other calls block while the remaining data is copied.
     pub(super) fn compact(&self) -> Result<(), io::Error> {
         blocking(|| {
             let mut guard = self.0.write();

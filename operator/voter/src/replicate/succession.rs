@@ -1,4 +1,4 @@
-//! Makes one replica the whole ledger, when a majority of its voters is gone for good (docs/adr/0026).
+//! Succession: recovers the ledger from one replica, after a majority of the voters is permanently lost (docs/adr/0026).
 //!
 //! ```text
 //!  replica of the old seat ──► state after all that its log has ──► State::succeeded ──► replica of a new seat, its only voter
@@ -26,27 +26,25 @@ use super::{
     state_store::{OpenStateError, StateStore},
 };
 
-/// A replica that is to go on alone.
+/// The replica from which the ledger is recovered.
 pub struct Heir {
-    /// Where it is. It must not be open.
+    /// The replica's directory. The replica must not be open.
     pub directory: Arc<dyn Directory>,
-    /// The federation it is of.
+    /// The replica's federation.
     pub federation: FederationId,
-    /// Its seat until now.
+    /// The replica's old seat.
     pub node: NodeId,
     /// The newest level that this build knows.
     pub level: Level,
-    /// Its voter.
+    /// The address and the key of the replica's voter.
     pub voter: VoterNode,
-    /// The first index of the ledger that its member followed last, or 0. What goes on must not give a number that this one gave, also if the
-    /// replica is made from a backup of an earlier one.
+    /// The first index of the ledger that the replica's member followed last, or 0. The recovered ledger must not reuse an index of that ledger, even if the replica was restored from a backup of an earlier ledger.
     pub since: u64,
 }
 
-/// Makes the replica with which the ledger goes on, in the directory that `new` returns for its seat, which must be empty.
+/// Creates the first replica of the recovered ledger, in the directory that `new` returns for the new seat. That directory must be empty.
 ///
-/// Everything in the old log counts, whether this replica knows that it was committed or not: what a majority had agreed on must
-/// not be lost, and what none had agreed on was asked by somebody with the right to.
+/// All entries of the old log are applied, whether or not this replica knows them to be committed. A committed entry must not be lost, and an uncommitted entry was still requested by an authorized issuer.
 pub fn succeed(
     heir: &Heir,
     new: impl FnOnce(NodeId) -> anyhow::Result<Arc<dyn Directory>>,
@@ -78,14 +76,14 @@ pub fn succeed(
     Ok(succession)
 }
 
-/// What a replica begins with that no other replica sends anything.
+/// The initial content of a replica that gets no snapshot from another replica.
 pub(super) struct Beginning<'a> {
     pub federation: FederationId,
-    /// Its seat.
+    /// The new replica's seat.
     pub node: NodeId,
-    /// Its only voter.
+    /// The address and the key of the replica's only voter.
     pub voter: VoterNode,
-    /// The term it has voted for itself in.
+    /// The term in which the voter has voted for itself.
     pub term: u64,
     pub state: &'a State,
 }

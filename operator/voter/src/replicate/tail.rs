@@ -1,18 +1,15 @@
-//! What was written last to the log on disk (`log.tail`), and is not in its tables yet.
+//! A write-ahead file (`log.tail`) for the newest log entries, which are not in the log's tables yet.
 //!
 //! ```text
 //!  block 0    1                                3          4
 //!  │ record   │ record of two blocks           │ record   │ what is left of earlier rounds …
 //! ```
 //!
-//! A transaction writes about nine pages in different places, and a disk takes several times as long for that as for one write. Here
-//! entries that arrive together are one record, written behind the last one and flushed. When the file is full, or there is a transaction
-//! anyway, the tables take over all entries, and a new round begins at the first block.
+//! A redb transaction writes about nine scattered pages, which takes a disk several times as long as one write. In this file, entries that arrive together form one record, which is appended and flushed. When the file is full, or a transaction is needed anyway, all entries move into the tables, and a new *round* begins at the first block.
 //!
-//! - Each round has a key of its own, which is in the tables and in the checksum of each record: a record of an earlier round is none, and
-//!   neither is one that somebody hides in a command.
-//! - A record begins at a block, and no block is written twice in a round: a write that a power cut tears damages nothing that was flushed.
-//! - One record is written at a time. So what comes after one that cannot be read was written when that one was flushed: it is damaged.
+//! - Each round has a random key, which is stored in the tables and is part of each record's checksum. So neither a record of an earlier round nor a forged record inside a command is valid.
+//! - A record begins at a block boundary, and no block is written twice in a round. So a write that a power cut tears damages no flushed record.
+//! - One record is written at a time. So if a valid record follows an unreadable record, the unreadable record had been flushed, and the file is damaged.
 
 use std::{fmt, io, ops::Range};
 
@@ -22,16 +19,16 @@ use rand::Rng as _;
 use redb::StorageBackend;
 use sha2::{Digest as _, Sha256};
 
-/// The file.
+/// The name of the tail's file.
 const FILE: &str = "log.tail";
 
-/// What a disk writes whole or not at all, or more of it.
+/// The block size: at least the unit that a disk writes atomically.
 const BLOCK: usize = 4 * 1024;
 
-/// The length of the file, which never changes: a thousand records at most, which the tables take over in some milliseconds.
+/// The fixed length of the file. It holds about a thousand records at most, which move into the tables in a few milliseconds.
 const LENGTH: usize = 1024 * BLOCK;
 
-/// A checksum, and the length of what follows.
+/// The size of a record's header: a checksum, and the length of the body.
 const HEADER: usize = CHECKSUM + size_of::<u32>();
 const CHECKSUM: usize = 16;
 
@@ -54,7 +51,7 @@ impl fmt::Debug for Tail {
     }
 }
 
-/// Why the newest entries are not there.
+/// Why the tail cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum OpenTailError {
     #[error("it is gone")]
@@ -66,8 +63,7 @@ pub(super) enum OpenTailError {
 }
 
 impl Tail {
-    /// Opens the file, and reads the records of the round with this key; without a key there was none. To be followed by
-    /// [`begin`](Self::begin): the last record may be one that was not flushed.
+    /// Opens the file, and reads the records of the round with `key`. Without a key there was no round yet, and the file is initialized. Call [`begin`](Self::begin) before the next append, because the last record may not have been flushed.
     pub(super) fn open(
         directory: &dyn Directory,
         key: Option<Key>,
@@ -87,7 +83,7 @@ impl Tail {
             }
             None => {
                 tail.file.set_len(LENGTH as u64)?;
-                // Written, not only made longer: later writes then change nothing but these blocks.
+                // Write zeros instead of only extending the file, so that later writes change only these blocks and no file metadata.
                 tail.file.write(0, &vec![0; LENGTH])?;
                 tail.file.sync_data()?;
                 Ok((tail, Vec::new()))
@@ -117,7 +113,7 @@ impl Tail {
         key
     }
 
-    /// Begins a round: the tables have all that was written here, and this key.
+    /// Begins a round. The tables must already hold all entries of the previous round, and `key`.
     pub(super) fn begin(&mut self, key: Key) {
         (self.key, self.next) = (key, 0);
     }
@@ -148,7 +144,7 @@ impl Tail {
     }
 }
 
-/// Where the body of the record is that begins at `at`; `None` if there is none of this round.
+/// Returns the range of the body of the record at offset `at`, or `None` if no record of this round begins there.
 fn record(key: &Key, file: &[u8], at: usize) -> Option<Range<usize>> {
     let (checksum_of, rest) = file.get(at..)?.split_first_chunk::<CHECKSUM>()?;
     let length = usize::try_from(u32::from_be_bytes(*rest.first_chunk()?)).ok()?;
@@ -176,7 +172,7 @@ mod tests {
 
     const KEY: Key = [7; 16];
 
-    /// What the file in `directory` has of the round with `key`.
+    /// Returns the records of the round with `key` from the file in `directory`.
     fn found(directory: &Path, key: Key) -> Result<Vec<Vec<u8>>, String> {
         let directory = FileDirectory(directory.to_owned());
         let opened = Tail::open(&directory, Some(key));

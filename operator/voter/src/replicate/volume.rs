@@ -20,14 +20,14 @@ pub struct Replicas {
 }
 
 impl Replicas {
-    /// Those in `data_dir`.
+    /// Returns the replicas in `data_dir`.
     #[must_use]
     pub fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> Self {
         let path = data_dir.join("ledger");
         Self { disk, path }
     }
 
-    /// Where the replica of a seat is.
+    /// Returns the directory of the replica of seat `node`.
     #[must_use]
     pub fn of(&self, node: NodeId) -> Arc<dyn Directory> {
         self.disk.directory(self.path.join(node.to_string()))
@@ -57,13 +57,13 @@ impl Replicas {
         former.try_for_each(|seat| self.of(seat).remove())
     }
 
-    /// Notes why the replica of `node` must not be opened any more. Its files stay as they are, to be looked at.
+    /// Records why the replica of `node` must not be opened again. Its files stay unchanged for inspection.
     pub async fn give_up(&self, node: NodeId, why: &str) -> io::Result<()> {
         let note = why.as_bytes().to_vec();
         self.disk.replace_durably(self.note(node), note).await
     }
 
-    /// What was noted of it, if anything was.
+    /// Returns the reason why the replica of `node` was given up, if it was.
     #[must_use]
     pub fn given_up(&self, node: NodeId) -> Option<String> {
         let note = self.disk.read(&self.note(node)).ok()?;
@@ -74,14 +74,14 @@ impl Replicas {
         self.path.join(node.to_string()).join("given-up.txt")
     }
 
-    /// Whether a backup was restored here and has not gone on yet.
+    /// Whether this volume has a restored backup from which the ledger has not been recovered yet.
     #[must_use]
     pub fn has_restored(&self) -> bool {
         let names = self.of(RESTORED).names();
         names.is_ok_and(|names| !names.is_empty())
     }
 
-    /// Deletes what was restored here. It is of no use once there is a replica that votes, and outdated at the next loss.
+    /// Deletes a restored backup. It is useless once a replica votes, and would be outdated at the next loss.
     pub fn forget_restored(&self) -> io::Result<()> {
         self.of(RESTORED).remove()
     }

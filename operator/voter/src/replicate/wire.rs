@@ -24,7 +24,7 @@ use super::engine::{
 /// this limit a hostile voter could send a number to which adding one overflows.
 const MAX_NUMBER: u64 = 1 << 58;
 
-/// Voters and learners together: far more than 7 voters and the few learners that are being added.
+/// The maximum number of voters and learners together: far more than 7 voters and the few learners that are being added.
 const MAX_NODES: usize = 64;
 
 /// Why a message is rejected.
@@ -44,7 +44,7 @@ pub enum WireError {
     BadMembership(String),
 }
 
-/// The types of hanse-core have string keys and no fallible serialisers.
+/// Serializes `value` as JSON. This cannot fail, because the types of hanse-core have string keys and no fallible serializers.
 pub(super) fn json(value: &impl serde::Serialize) -> Vec<u8> {
     serde_json::to_vec(value).unwrap_or_default()
 }
@@ -348,7 +348,7 @@ pub(super) fn write_snapshot_header(
     }
 }
 
-/// What a snapshot covers, from `header`, without its target and vote.
+/// Reads a snapshot's metadata from `header`, ignoring the header's target and vote.
 pub(super) fn read_snapshot_meta(header: proto::SnapshotHeader) -> Result<SnapshotMeta, WireError> {
     let membership = header.membership.ok_or(WireError::Missing("membership"))?;
     let membership_id = read_log_id_option(header.membership_id)?;

@@ -1,12 +1,11 @@
-//! The heartbeats of the members whose streams this voter relays: all of a moment are one message to the leader, because a message costs
-//! a leader much more than what is in it.
+//! Batches the heartbeats of the members whose streams this voter relays. Heartbeats that arrive at about the same time go to the leader in one message, because each message costs the leader much more than its content.
 //!
 //! ```text
 //!  member ── heartbeat ──► stream ──► batch ── all that came within 20 ms ──► leader
 //!         ◄─ acknowledgement ── stream ◄── batch ◄── all that it acknowledges ──┘
 //! ```
 //!
-//! A batch is for one term. Until its call is open, and with a leader that does not know it, heartbeats stay in their streams.
+//! A batch is for one term. Heartbeats stay in their members' streams until the batch's `Beat` call is open, and if the leader does not support that call.
 
 use std::{
     collections::BTreeMap,
@@ -32,22 +31,22 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, transport::Channel};
 
-/// How long heartbeats are collected: little of the shortest interval between two of a member, which is 50 ms.
+/// How long heartbeats are collected for one message: a small part of a member's shortest heartbeat interval, which is 50 ms.
 const COLLECT: Duration = Duration::from_millis(20);
 
-/// How long after a call has failed the next one is made.
+/// The delay before a failed call is retried.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The most heartbeats that wait. Those beyond stay in their streams.
+/// The maximum number of queued heartbeats. Further heartbeats stay in their streams.
 const MOST_WAITING: usize = 16 * 1024;
 
-/// Acknowledgements that a stream has not taken yet. One more is lost, like one on the way.
+/// The number of acknowledgements that are buffered for a stream. Any further acknowledgement is dropped, as if the network had lost it.
 const BUFFER: usize = 4;
 
 /// The batch of the newest term.
 pub(super) type Batches = Mutex<Option<(u64, Arc<Batch>)>>;
 
-/// What goes to one leader.
+/// The queue of heartbeats for one leader, and the streams that await their acknowledgements.
 #[derive(Default)]
 pub(super) struct Batch {
     is_open: AtomicBool,
@@ -57,15 +56,15 @@ pub(super) struct Batch {
     streams: Mutex<BTreeMap<u64, mpsc::Sender<Acknowledgement>>>,
 }
 
-/// A stream whose heartbeats go with a batch, until it is dropped.
+/// A stream's registration in a batch. Dropping it removes the stream from the batch.
 pub(super) struct BatchedStream {
     batch: Arc<Batch>,
-    /// Whether the leader has begun to answer it, and so knows its number.
+    /// Whether the leader has sent a first message on the stream, and so knows the stream's number.
     answered: AtomicBool,
     pub(super) number: u64,
 }
 
-/// The batch of this term. The first time, `client` begins to send it to the leader.
+/// Returns the batch of `term`. The first call for a term starts a task that sends the batch to the leader through `client`.
 pub(super) fn of_term(
     batches: &Batches,
     leadership: &watch::Receiver<Leadership>,
@@ -87,7 +86,7 @@ pub(super) fn of_term(
 }
 
 impl Batch {
-    /// Adds a stream. Returns also what the leader acknowledges of it.
+    /// Adds a stream to the batch. Also returns the receiver for the leader's acknowledgements of that stream's heartbeats.
     pub(super) fn add_stream(
         self: &Arc<Self>,
     ) -> (Arc<BatchedStream>, ReceiverStream<Acknowledgement>) {
@@ -102,7 +101,7 @@ impl Batch {
         (Arc::new(stream), ReceiverStream::new(acknowledged))
     }
 
-    /// Until the term is over.
+    /// Keeps a call to the leader open, with retries, until the term ends.
     async fn run(
         self: Arc<Self>,
         client: FederationClient<Channel>,
@@ -125,7 +124,7 @@ impl Batch {
         }
     }
 
-    /// One call, with why it ended.
+    /// Runs one `Beat` call, and returns the status with which it ended.
     async fn call(&self, mut client: FederationClient<Channel>) -> Status {
         let (to, messages) = mpsc::channel(1);
         let mut answers = match client.beat(ReceiverStream::new(messages)).await {
@@ -163,7 +162,7 @@ impl Batch {
         for answer in acknowledgements {
             let stream = streams.get(&answer.stream);
             if let (Some(stream), Some(acknowledgement)) = (stream, answer.acknowledgement) {
-                // A member that does not read notices that its lease ends.
+                // If the member does not read, the acknowledgement is dropped, and the member sees its lease expire.
                 let _ = stream.try_send(acknowledgement);
             }
         }
@@ -171,12 +170,12 @@ impl Batch {
 }
 
 impl BatchedStream {
-    /// From now on the leader knows the stream.
+    /// Records that the leader knows the stream's number.
     pub(super) fn is_known(&self) {
         self.answered.store(true, Ordering::Relaxed);
     }
 
-    /// Sends a heartbeat with the others. `false`: it has to go in its stream.
+    /// Queues a heartbeat in the batch. Returns `false` if the caller must send the heartbeat in the member's stream instead.
     pub(super) fn take(&self, heartbeat: Heartbeat) -> bool {
         let batch = &self.batch;
         if !self.answered.load(Ordering::Relaxed) || !batch.is_open.load(Ordering::Relaxed) {
@@ -213,7 +212,7 @@ mod tests {
         federation_server::{Federation, FederationServer},
     };
 
-    /// Acknowledges everything, and says as the length of the lease how many heartbeats came together.
+    /// A mock leader that acknowledges every heartbeat, and reports the size of the batch as the length of the lease.
     struct Leader {
         knows: bool,
     }

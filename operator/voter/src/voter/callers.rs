@@ -1,4 +1,4 @@
-//! Who may stay connected to a voter: the members in the ledger.
+//! Tracks the keys that may stay connected to a voter: the keys of the members in the ledger.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! How long failovers take: from when a member was last heard until others are decided on, and until these are ready.
+//! Measures failovers: the time from a member's last heartbeat until its replacement placements are decided, and until they are ready.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -13,38 +13,38 @@ use hanse_core::{
 };
 use prometheus::HistogramVec;
 
-/// The placements that are followed until they are ready. Of more, only the decision is measured.
+/// The maximum number of placements that are tracked until they are ready. For further placements, only the time to the decision is measured.
 const MAX_FOLLOWED: usize = 10_000;
 
-/// Why others were decided on, as the label `cause`.
+/// The reason for a replacement placement, as the value of the label `cause`.
 type Cause = &'static str;
 
-/// What a member's loss cost by now.
+/// The cost of a member's loss so far.
 #[derive(Debug, Default)]
 struct Cost {
-    /// From when it was last heard until its lease was ended.
+    /// The time from the member's last heartbeat until its lease expired.
     lost: Option<Duration>,
     /// The replicas that run elsewhere instead, and when the last of them was ready.
     replicas: u32,
     ready: Duration,
 }
 
-/// A placement that stands in for another and is not ready yet.
+/// A replacement placement that is not ready yet.
 struct Starting {
     cause: Cause,
-    /// Whose part it runs, and when that was last heard.
+    /// The member that the placement replaces, and the time of that member's last heartbeat.
     away: MemberName,
     heard: Duration,
 }
 
-/// What is measured in one term.
+/// The failover measurements of one term.
 pub(super) struct Failovers {
     durations: HistogramVec,
-    /// When members that are away were last heard.
+    /// The time of the last heartbeat of each silent or lost member.
     heard: BTreeMap<MemberName, Duration>,
-    /// What stands in for them and is not ready yet.
+    /// The replacement placements that are not ready yet.
     starting: BTreeMap<(WorkloadKey, MemberName), Starting>,
-    /// What their losses cost by now, until that is known.
+    /// The cost so far of each member's loss, until the cost is final.
     costs: BTreeMap<MemberName, Cost>,
 }
 
@@ -58,15 +58,15 @@ impl Failovers {
         }
     }
 
-    /// A member is silent or lost, and was last heard at this time.
+    /// Records that `member` is silent or lost, and sent its last heartbeat at `heard`.
     pub(super) fn away(&mut self, member: &MemberName, heard: Duration) {
-        // What was in place while it was silent before has gone since.
+        // This is a new silence. The replacements from an earlier silence are gone, so reset the cost.
         if self.heard.insert(member.clone(), heard) != Some(heard) {
             self.costs.remove(member);
         }
     }
 
-    /// The lease of a member that is away is over.
+    /// Records that the lease of a silent member has expired.
     pub(super) fn lost(&mut self, member: &MemberName, now: Duration) {
         if let Some(heard) = self.heard.get(member) {
             let cost = self.costs.entry(member.clone()).or_default();
@@ -74,7 +74,7 @@ impl Failovers {
         }
     }
 
-    /// The ledger has accepted these rows on top of `before`.
+    /// Records that the ledger has applied the placement changes `rows` to the state `before`.
     pub(super) fn placed(&mut self, now: Duration, before: &State, rows: &[PlacementChange]) {
         for row in rows {
             let (cause, member) = match &row.reason {
@@ -99,7 +99,7 @@ impl Failovers {
         }
     }
 
-    /// Looks at how far hosts have come.
+    /// Checks the hosts' reports, and measures the replacement placements that have become ready.
     pub(super) fn follow(
         &mut self,
         now: Duration,
@@ -130,8 +130,7 @@ impl Failovers {
         }
     }
 
-    /// The losses of which it is known since the last time what they cost: all that runs elsewhere instead is ready. `lost` says
-    /// which entry ended the lease of a member that is lost.
+    /// Returns the losses whose cost has become final since the last call, because all replacement placements are ready. `lost` returns the log entry that ended a lost member's lease.
     pub(super) fn known_costs(
         &mut self,
         lost: impl Fn(&MemberName) -> Option<Epoch>,
@@ -225,7 +224,7 @@ mod tests {
             .insert((key.clone(), host.clone()), starting);
         let lost = |_: &MemberName| Some(Epoch(7));
         assert_eq!(failovers.known_costs(lost), []);
-        // Its row is gone, as after a removal: nothing is left to wait for.
+        // The placement is gone, as after a removal, so nothing is left to wait for.
         failovers.follow(seconds(12), &State::default(), &PerHost::default());
         failovers.costs.entry(gone.clone()).or_default().ready = seconds(2);
         assert_eq!(failovers.known_costs(lost), []);

@@ -1,8 +1,6 @@
-//! The newest slices, and who waits for them.
+//! Distributes the newest slices to the members' sessions.
 //!
-//! Whom a change concerns reads it at once. All others read it with the next round: the slices of one moment for everybody, so that what
-//! they are told is the same, and is written once. They read it one after the other: thousands of messages at once would delay heartbeats,
-//! and the news of late members would be the next round.
+//! The members that a change concerns get it at once. All other members get it with the next *round*: one version of the slices for all members, so that their updates are equal and are serialized only once. Within a round, the members take turns, because thousands of messages at once would delay heartbeats, and the members with late heartbeats would cause the next round.
 
 use std::{
     collections::BTreeMap,
@@ -24,27 +22,26 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-/// How many turns there are in a round.
+/// The number of time slots in a round.
 const TURNS: u32 = 1_000;
 
-/// How many rounds wait for a member that reads slowly: their updates are written once, and the next one of a member that misses a round is
-/// made for it alone.
+/// The number of rounds that are buffered for a member that reads slowly. The update of a round is serialized once for all members, but a member that misses a round needs an update of its own.
 const ROUNDS: usize = 32;
 
-/// The newest slices while this voter leads, and who waits for them.
+/// The newest slices while this voter is the leader, and the sessions that wait for them.
 pub(super) struct Feed {
     newest: watch::Sender<Option<Arc<Slices>>>,
     rounds: broadcast::Sender<Round>,
-    /// The members with a session, each notified of what concerns it.
+    /// The members with a session, each with a channel that signals the changes that concern the member.
     members: Mutex<BTreeMap<MemberName, watch::Sender<()>>>,
 }
 
-/// Slices that everybody reads.
+/// One version of the slices that all members read.
 #[derive(Debug, Clone)]
 struct Round {
     slices: Arc<Slices>,
     begun: Instant,
-    /// Within which time each member has its turn.
+    /// The time over which the members' turns are spread.
     within: Duration,
 }
 
@@ -59,7 +56,7 @@ impl Default for Feed {
 }
 
 impl Feed {
-    /// What a session of `member` reads.
+    /// Returns a reader for a session of `member`.
     pub(super) fn reader(&self, member: &MemberName) -> Reader {
         let mut turn = DefaultHasher::new();
         member.hash(&mut turn);
@@ -87,7 +84,7 @@ impl Feed {
         }
     }
 
-    /// Has those members read these slices whom they concern.
+    /// Publishes `slices` as the newest version, and wakes the sessions of the `concerned` members.
     pub(super) fn publish(&self, slices: &Slices, concerned: &Concerned) {
         self.newest.send_replace(Some(Arc::new(slices.clone())));
         let members = self.members.lock();
@@ -100,10 +97,10 @@ impl Feed {
         }
     }
 
-    /// Has all members read the newest slices, each in its turn `within` this time.
+    /// Starts a round: each member reads the newest slices in its turn, spread over the time `within`.
     pub(super) fn round(&self, within: Duration) {
         if let Some(slices) = self.newest.borrow().clone() {
-            // Nobody may listen.
+            // The send fails if no session listens, which is harmless.
             let _ = self.rounds.send(Round {
                 slices,
                 begun: Instant::now(),
@@ -112,7 +109,7 @@ impl Feed {
         }
     }
 
-    /// Ends with the term, which all members hear.
+    /// Clears the slices at the end of a term, and wakes all sessions.
     pub(super) fn end(&self) {
         self.newest.send_replace(None);
         let members = self.members.lock();
@@ -120,7 +117,7 @@ impl Feed {
     }
 }
 
-/// What one member reads.
+/// One member's subscription to the feed.
 pub(super) struct Reader {
     /// Which of [`TURNS`] is the member's.
     turn: u32,
@@ -130,13 +127,12 @@ pub(super) struct Reader {
     rounds: broadcast::Receiver<Round>,
     /// The round in which the member's turn comes next.
     next: Option<Round>,
-    /// Whether there is news that concerns it. Before that it reads all rounds that wait, without its turn: their updates are written once for
-    /// all members.
+    /// Whether a change that concerns the member is pending. Before that change, the member reads all buffered rounds without waiting for its turn, because their updates are serialized once for all members.
     has_news: bool,
 }
 
 impl Reader {
-    /// Waits for news that concern the member, or for its turn in the next round. `None` if this voter no longer leads.
+    /// Waits for a change that concerns the member, or for the member's turn in the next round. Returns `None` if this voter is no longer the leader.
     pub(super) async fn next(&mut self) -> Result<Option<Arc<Slices>>, RecvError> {
         if !self.has_news {
             tokio::select! {
@@ -204,7 +200,7 @@ mod tests {
         assert_eq!(heard().await, Some(3));
         publish(Concerned::Everyone);
         assert_eq!(heard().await, Some(4));
-        // A round before the news is read before them.
+        // A round that began before a change for this member is read before that change.
         publish(of_two);
         feed.round(within);
         publish(of_one);

@@ -12,14 +12,13 @@ use tokio::time::{Instant, sleep};
 
 use super::leader_state::LeaderState;
 
-/// Between two forecasts, at least.
+/// The minimum delay between two forecasts.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The rest after each loss, by the time that it took: a forecast takes at most a twentieth of one core.
+/// The sleep after each simulated loss, as a multiple of the simulation's duration. So a forecast takes at most a twentieth of one core.
 const REST: u32 = 19;
 
-/// The rest before a forecast for which members only report other room than before, as they do all the time, by the time that the last one
-/// took: these take a two-hundredth of one core.
+/// The sleep before a forecast if only the members' reported capacities have changed, as they do all the time. It is a multiple of the last forecast's duration, so such forecasts take a two-hundredth of one core.
 const REST_FOR_ROOM: u32 = 199;
 
 /// The inputs of a forecast.
@@ -29,7 +28,7 @@ struct Heard {
     capacities: Capacities,
 }
 
-/// All but the room.
+/// The inputs of a forecast other than the capacities.
 #[derive(PartialEq)]
 struct Decided {
     index: u64,
@@ -51,7 +50,7 @@ pub(super) async fn forecast(leader: Arc<LeaderState>) {
         if last.is_some_and(|last| last.decided == heard.decided) {
             tokio::select! {
                 () = sleep(took * REST_FOR_ROOM) => {}
-                // What is decided does not wait.
+                // A new log entry ends the sleep.
                 _ = applied.changed() => {}
             }
             heard = Heard::by(&leader).unwrap_or(heard);
@@ -61,7 +60,7 @@ pub(super) async fn forecast(leader: Arc<LeaderState>) {
     }
 }
 
-/// Returns for how long it worked.
+/// Runs one forecast, and returns its computing time without the sleeps.
 async fn forecast_once(leader: &LeaderState, heard: &Heard) -> Duration {
     let state = leader.ledger.state();
     let Decided {
@@ -92,7 +91,7 @@ async fn forecast_once(leader: &LeaderState, heard: &Heard) -> Duration {
 }
 
 impl Heard {
-    /// `None` as long as members have not said what room they have, or nothing is planned.
+    /// Returns the current inputs, or `None` while members have not reported their capacities or nothing is planned.
     fn by(leader: &LeaderState) -> Option<Self> {
         let standing = leader.standing();
         let all = leader.lessor(|lessor| lessor.unheard().is_empty());

@@ -48,14 +48,13 @@ impl SeatKeeper {
                 error!(%reason, "failed to found the federation; retrying");
             }
         }
-        // Until this is stored the founding has not ended, also for this process.
+        // The founding counts as finished, even for this process, only once this change is stored.
         self.membership.change(|it| it.founding = false)?;
         info!(federation = %self.membership.now().federation, "founded the federation");
         Ok(())
     }
 
-    /// Tells the others the address of this voter if they have none or another one: a founder's seat exists before its address is in the
-    /// ledger. What they were told is in the slice, not in this replica: that is behind for as long as nobody reaches this voter.
+    /// Publishes this voter's address if the ledger has no address or a different address: a founder's seat exists before its address is in the ledger. The published address is read from the slice, because this replica lags for as long as no leader can reach this voter.
     pub(super) async fn tell_address(&self, node: NodeId) {
         let Some(address) = self.settings.peer_address.clone() else {
             return;

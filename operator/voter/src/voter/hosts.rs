@@ -24,12 +24,12 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-/// How long a host may take: a call of its API server for each object, and one more for some.
+/// The timeout for a host's dry run, which takes one API call for each object, and a second call for some objects.
 const TRIED_WITHIN: Duration = Duration::from_secs(20);
 
 pub(super) type ToMember = mpsc::Sender<Result<Down, Status>>;
 
-/// A relay, and its number for a stream.
+/// The key of a relaying voter, and that voter's number for a stream.
 pub(super) type RelayedAs = (PublicKey, u64);
 
 /// A stream that another voter relays.
@@ -39,11 +39,11 @@ pub(super) struct RelayedStream {
     pub(super) role: Role,
     pub(super) lease_key: LeaseKey,
     pub(super) down: ToMember,
-    /// Cancelled when another operator of the member has taken its place.
+    /// Cancelled when another operator of the member has replaced this stream.
     pub(super) replaced: CancellationToken,
 }
 
-/// The streams that other voters relay, by who does it.
+/// The streams that other voters relay, by relay and stream number.
 pub(super) type Relayed = Mutex<BTreeMap<RelayedAs, RelayedStream>>;
 
 /// The streams of members' active operators, and the calls that they have not answered.
@@ -55,12 +55,12 @@ pub(super) struct Hosts {
 }
 
 impl Hosts {
-    /// From now on this stream is the one of `member`.
+    /// Registers `down` as the current stream of `member`.
     pub(super) fn attach(&self, member: &MemberName, down: ToMember) {
         self.members.lock().insert(member.clone(), down);
     }
 
-    /// This stream has ended. A newer one of the same member stays.
+    /// Unregisters the stream `down`, unless a newer stream of `member` has replaced it.
     pub(super) fn detach(&self, member: &MemberName, down: &ToMember) {
         let mut members = self.members.lock();
         if members.get(member).is_some_and(|it| it.same_channel(down)) {
@@ -79,7 +79,7 @@ impl Hosts {
         self.members.lock().contains_key(member)
     }
 
-    /// Asks all at once, and waits for all answers.
+    /// Sends each member its dry run concurrently, and waits for all answers.
     pub(super) async fn ask(
         &self,
         parts: BTreeMap<MemberName, Option<Trial>>,

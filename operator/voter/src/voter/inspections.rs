@@ -7,7 +7,7 @@ use hanse_operator_member::peer::proto::federation::down;
 
 use super::session::Session;
 
-/// A little longer than a host reads.
+/// The timeout for a host's reply: a little longer than the host's own limit for reading.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(12);
 
 impl Session {
@@ -21,7 +21,7 @@ impl Session {
             return Err(Denial::Refused("the asker is no member".into()));
         };
         let request = signed.verify(federation)?;
-        // The host checks this itself. The leader only spares it the traffic.
+        // The host also checks the owner. This check only spares the host the traffic.
         if request.workload.owner != asker.owner {
             return Err(Denial::Refused(
                 "the workload belongs to another owner".into(),

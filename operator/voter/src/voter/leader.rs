@@ -35,7 +35,7 @@ const LEASES_PER_MS_OF_PAUSE: u64 = 200;
 
 /// Runs the loop whenever this node is the leader, until `stop`.
 pub(super) async fn run(leader: Leader, stop: CancellationToken) {
-    // It holds the whole state, and ends with this seat: another may follow in the same process.
+    // The task holds the whole state, and must end with this seat, because the same process may get another seat.
     let _awake = spawn(&leader, keep_awake);
     let mut leadership = leader.ledger().leadership();
     loop {
@@ -54,7 +54,7 @@ pub(super) async fn run(leader: Leader, stop: CancellationToken) {
             },
         };
         info!(term, "leading");
-        // Once the term has begun, the own member may receive a slice that lists only the standbys that have attached again.
+        // Once the term has begun, this voter's own member may receive a slice that lists only the standbys that have attached again.
         let has_standby = predecessor.is_some_and(|node| leader.knew_standby(node));
         leader.state.begin_term(term);
         let tasks = [
@@ -69,7 +69,7 @@ pub(super) async fn run(leader: Leader, stop: CancellationToken) {
         info!(term, reason = end, "no longer leading");
         leader.state.lessor(Lessor::follow);
         leader.metrics.show(&Suspects::default());
-        // Once they have ended, nothing of this term is published any more.
+        // Once these tasks have ended, nothing more is published for this term.
         for task in tasks {
             task.abort();
             let _ = task.await;
@@ -78,7 +78,7 @@ pub(super) async fn run(leader: Leader, stop: CancellationToken) {
     }
 }
 
-/// Runs a task until its handle is dropped, also after a panic.
+/// Runs a task until its handle is dropped, and restarts the task after a panic.
 fn spawn<F>(
     leader: &Leader,
     task: impl Fn(Arc<LeaderState>) -> F + Send + 'static,
@@ -90,7 +90,7 @@ where
     AbortOnDropHandle::new(tokio::spawn(restarting(move || task(state.clone()))))
 }
 
-/// Tells the lessor that this process runs. A task of its own, because a decision may take long without that heartbeats go unheard.
+/// Tells the lessor regularly that this process is not paused. This is a separate task, because heartbeats still arrive during a long decision.
 async fn keep_awake(state: Arc<LeaderState>) {
     loop {
         let look_every = state.ledger.read(|state| state.timings.look_every());
@@ -100,7 +100,7 @@ async fn keep_awake(state: Arc<LeaderState>) {
     }
 }
 
-/// Waits until all entries of earlier terms are applied, and what was proposed in this one and committed.
+/// Waits until a quorum confirms this leader, and all entries of earlier terms and all committed proposals of this term are applied.
 async fn confirmed(leader: &Leader) {
     while let Err(error) = leader.ledger().confirm_leadership().await {
         warn!(%error, "waiting to be confirmed as the leader");
@@ -108,7 +108,7 @@ async fn confirmed(leader: &Leader) {
     }
 }
 
-/// Leads for one term, after `predecessor` if that is known, whose member may have a standby. Returns when the ledger is closed.
+/// Runs the leader's loop for one term. `predecessor` is the previous leader, if known, and `has_standby` says whether its member has a standby operator. Returns when the ledger is closed.
 async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>, has_standby: bool) {
     confirmed(leader).await;
     let mut term = Term::new(leader, term);
@@ -127,7 +127,7 @@ async fn lead(leader: &Leader, term: u64, predecessor: Option<NodeId>, has_stand
     let mut applied = leader.ledger().applied();
     loop {
         applied.mark_unchanged();
-        // The term goes on, with its deadlines and with the streams of the members, who report nothing twice.
+        // After an error the term continues, and keeps its deadlines and the members' streams, because members do not resend their reports.
         if let Err(error) = term.decide().await {
             warn!(%error, "a decision was not acknowledged; retrying once a quorum responds");
             confirmed(leader).await;

@@ -35,32 +35,32 @@ pub(super) struct LeaderState {
     /// The replica of this voter.
     pub(super) ledger: Ledger,
     pub(super) suspends: Mutex<Suspends>,
-    /// Notified when a heartbeat arrives of a member whose lease is lost, or of the last that the leader waits for.
+    /// Wakes the leader's loop when a heartbeat arrives from a lost member, or from the last member that a new leader waits for.
     pub(super) look: Notify,
     /// The origin of this voter's monotonic clock.
     started: Instant,
     /// Members' deadlines. Neither this lock nor the next is held across an await.
     lessor: Mutex<Lessor>,
     standing: RwLock<Arc<Standing>>,
-    /// What was seen of hosts at the last plan.
+    /// The observations of the hosts that the last plan used.
     observations: RwLock<Arc<Observations>>,
     /// The members whose API servers have answered nothing for longer than [`Timings::control_plane_grace`].
     ///
     /// [`Timings::control_plane_grace`]: hanse_core::timings::Timings::control_plane_grace
     unmanaged: Mutex<BTreeSet<MemberName>>,
-    /// What members last reported of what they can still run. It outlives a member's stream, and ends with the term.
+    /// The free capacity that each member last reported. It outlives the member's stream, and is cleared at the end of the term.
     capacities: RwLock<Capacities>,
     /// The steps of the moves that this process has led.
     pub(super) moves: Mutex<Moves>,
-    /// What members are told.
+    /// The slices for the members.
     pub(super) feed: Feed,
-    /// The members' streams, and what they are asked to try.
+    /// The members' streams, and the leader's pending requests to them.
     pub(super) hosts: Hosts,
     /// The members' streams that other voters relay.
     pub(super) relayed: Relayed,
-    /// Answers one question at a time: an answer may take as long as a plan of everything.
+    /// Allows one question at a time, because an answer may take as long as a full plan.
     pub(super) answering: Semaphore,
-    /// Counts changes of `standing`, so that the slices follow.
+    /// Counts changes of `standing`, so that the slices are updated.
     standing_changed: watch::Sender<u64>,
     /// The last term in which this process began to lead.
     begun: watch::Sender<u64>,
@@ -89,7 +89,7 @@ impl LeaderState {
         }
     }
 
-    /// Begins to lead in `term`: what members reported in earlier ones is forgotten.
+    /// Announces that this process leads in `term`. The members' reports from earlier terms are already cleared.
     pub(super) fn begin_term(&self, term: u64) {
         self.begun.send_replace(term);
     }
@@ -118,7 +118,7 @@ impl LeaderState {
         action(&mut self.lessor.lock())
     }
 
-    /// The members' reports and the planner's findings: a version that no longer changes.
+    /// Returns the members' reports and the planner's findings, as an immutable version.
     pub(super) fn standing(&self) -> Arc<Standing> {
         self.standing.read().clone()
     }
@@ -129,7 +129,7 @@ impl LeaderState {
         self.standing_changed.send_modify(|count| *count += 1);
     }
 
-    /// Takes over for how long the API server of `member` has answered nothing.
+    /// Records for how long the API server of `member` has been unresponsive.
     pub(super) fn note_control_plane(&self, member: &MemberName, unanswered_seconds: u32) {
         let grace = self
             .ledger
@@ -155,7 +155,7 @@ impl LeaderState {
         });
     }
 
-    /// The members that are away by now: silent, or without an API server for too long.
+    /// Returns the members that are silent, or whose API server has been unresponsive for too long.
     pub(super) fn away(&self, now: Duration) -> BTreeSet<MemberName> {
         let mut away = self.lessor(|lessor| lessor.silent(now));
         let unmanaged = self.unmanaged.lock();
@@ -169,7 +169,7 @@ impl LeaderState {
         away
     }
 
-    /// Takes over whose ledgers answer nothing.
+    /// Records the voters whose replicas do not answer the leader.
     pub(super) fn note_voters(&self, silent: BTreeSet<NodeId>) {
         let before = &self.standing().silent_voters;
         if *before == silent {
@@ -191,7 +191,7 @@ impl LeaderState {
         self.change_standing(|standing| standing.silent_voters = silent);
     }
 
-    /// What was seen of hosts at the last plan.
+    /// The observations of the hosts that the last plan used.
     pub(super) fn observations(&self) -> Arc<Observations> {
         self.observations.read().clone()
     }
@@ -202,12 +202,12 @@ impl LeaderState {
         }
     }
 
-    /// What members last reported of what they can still run: a version that no longer changes.
+    /// Returns the free capacity that each member last reported, as an immutable version.
     pub(super) fn capacities(&self) -> Capacities {
         self.capacities.read().clone()
     }
 
-    /// Takes over what `member` reports; `None` if it is never full.
+    /// Records the capacity that `member` reports. `None` means that the member is never full.
     pub(super) fn set_capacity(&self, member: &MemberName, capacity: Option<Capacity>) {
         let mut capacities = self.capacities.write();
         match capacity {
@@ -216,7 +216,7 @@ impl LeaderState {
         };
     }
 
-    /// What comes of a question of `asker`, as JSON. It may take as long as a plan of everything.
+    /// Answers the JSON `question` of `asker`. This may take as long as a full plan.
     pub(super) fn reply(&self, asker: &MemberName, question: &[u8]) -> Reply {
         let (state, observations) = (self.ledger.state(), self.observations());
         let (capacities, standing) = (self.capacities(), self.standing());
@@ -239,7 +239,7 @@ impl LeaderState {
         }
     }
 
-    /// Forgets what members reported. They report it again to the next leader.
+    /// Clears the members' reports. The members send them again to the next leader.
     pub(super) fn end_term(&self) {
         self.feed.end();
         self.change_standing(|standing| *standing = Standing::default());

@@ -1,5 +1,4 @@
-//! This member's cluster remembers how far its replica was: an annotation on the `Federation`. So an older copy of the volume is noticed
-//! before it votes a second time on what it has forgotten, whoever leads.
+//! Stores the position of this member's replica in its cluster, as an annotation on the `Federation`. So an older copy of the volume is detected before it can cast a forgotten vote a second time, whichever voter is the leader.
 
 use std::time::Duration;
 
@@ -13,20 +12,18 @@ use tracing::warn;
 
 use crate::replicate::{ledger::Ledger, mark::Mark};
 
-/// What was decided in so long before an operator was killed may not be in the mark. Copies are mostly hours old. Nothing
-/// is written while nothing is decided.
+/// The interval between updates of the mark. After an operator is killed, the mark may lack the entries of this last interval, but copies of a volume are usually hours old. Nothing is written while the replica's position is unchanged.
 const MARK_EVERY: Duration = Duration::from_secs(2);
 
 /// How long an operator that stops waits until the last mark is written.
 const LAST_WITHIN: Duration = Duration::from_secs(1);
 
-/// How long a voter that starts waits for its API server, which may have started with it. If that stays down, the federation may need this
-/// vote.
+/// How long a starting voter waits for its API server, which may be starting too. If the API server stays down, the federation may still need this vote.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-/// How far the replica in this cluster was. `None` if nothing says so.
+/// Reads the recorded position of this cluster's replica. Returns `None` if no mark is available.
 pub(super) async fn mark(client: Option<&Client>, federation: FederationId) -> Option<Mark> {
     let federations: Api<Federation> = Api::all(client?.clone());
     let asking = async {
@@ -50,11 +47,11 @@ pub(super) async fn mark(client: Option<&Client>, federation: FederationId) -> O
         .filter(|mark: &Mark| mark.federation == federation)
 }
 
-/// Has the cluster remember how far `ledger` is, as long as that is open.
+/// Keeps writing the position of `ledger` to the `Federation` while the ledger is open.
 pub(super) async fn keep_marking(client: Client, ledger: Ledger) {
     let mut last = None;
     loop {
-        // An engine that has ended is noticed elsewhere.
+        // Another task handles an engine that has stopped.
         let mark = ledger.mark().await.ok();
         if let Some(mark) = mark.filter(|_| mark != last) {
             last = write(&client, mark).await.then_some(mark);
@@ -63,18 +60,18 @@ pub(super) async fn keep_marking(client: Client, ledger: Ledger) {
     }
 }
 
-/// The same once more, before an operator that stops closes the ledger.
+/// Writes the mark a last time, before a stopping operator closes the ledger.
 pub(super) async fn mark_last(client: Option<&Client>, ledger: &Ledger) {
     let marking = async {
         if let (Some(client), Ok(mark)) = (client, ledger.mark().await) {
             write(client, mark).await;
         }
     };
-    // Without it an older one counts.
+    // If this write fails, the previous mark stays valid.
     let _ = timeout(LAST_WITHIN, marking).await;
 }
 
-/// Whether the `Federation` has it now.
+/// Writes `mark` to the `Federation`, and returns whether the write succeeded.
 async fn write(client: &Client, mark: Mark) -> bool {
     let federations: Api<Federation> = Api::all(client.clone());
     let marked = json!({names::REPLICA_ANNOTATION: mark.to_string()});

@@ -6,12 +6,12 @@ use prometheus::{HistogramOpts, HistogramVec, IntCounter, IntGauge, Registry};
 
 use super::failovers::Failovers;
 
-/// In seconds: from a surge on a fast network to the wait for a `Single`, and images that are large.
+/// The histogram's buckets, in seconds. They range from a surge on a fast network to the wait for a `Single` and the pull of large images.
 const DURATIONS: [f64; 12] = [
     0.5, 1.0, 2.0, 3.0, 5.0, 7.5, 10.0, 15.0, 30.0, 60.0, 120.0, 300.0,
 ];
 
-/// The handles with which a voter counts. Cheap to clone.
+/// The Prometheus metrics of a voter. Cheap to clone.
 #[derive(Clone)]
 pub struct VoterMetrics {
     failovers: IntCounter,
@@ -24,7 +24,7 @@ pub struct VoterMetrics {
 }
 
 impl VoterMetrics {
-    /// Declares the families of a voter on `registry`.
+    /// Registers a voter's metrics in `registry`.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let failovers = IntCounter::new(
             "hanse_failovers_total",
@@ -83,17 +83,17 @@ impl VoterMetrics {
         self.surges.inc_by(surges.count() as u64);
     }
 
-    /// What a term measures its failovers with.
+    /// Returns a new tracker for the failovers of one term.
     pub(super) fn failovers(&self) -> Failovers {
         Failovers::new(self.durations.clone())
     }
 
-    /// Shows whether this member's replica of the ledger fails to open.
+    /// Sets the gauge that shows whether this member's replica of the ledger fails to open.
     pub(crate) fn ledger_fails(&self, fails: bool) {
         self.not_open.set(i64::from(fails));
     }
 
-    /// Shows who is silent; nobody, once this operator no longer leads.
+    /// Sets the gauges of the silent members. They are reset to zero when this operator stops leading.
     #[doc(hidden)]
     pub fn show(&self, suspects: &Suspects) {
         let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);

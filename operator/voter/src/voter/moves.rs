@@ -17,10 +17,10 @@ use hanse_core::{
 };
 use tracing::info;
 
-/// The moves that are followed at once, and the moves that are kept.
+/// The maximum number of moves that are tracked at once, and of finished moves that are kept.
 const MAX_MOVES: usize = 1_024;
 
-/// The moves in one answer.
+/// The maximum number of moves in one answer.
 const MAX_LISTED: usize = 64;
 
 /// A move under way. Each time is by the leader's monotonic clock.
@@ -46,13 +46,13 @@ impl Moves {
         self.losses.insert(member.clone(), [heard, now]);
     }
 
-    /// Another leader may finish the moves that are under way.
+    /// Forgets the unfinished moves at the end of a term, because another leader may finish them.
     pub(super) fn end_term(&mut self) {
         self.losses.clear();
         self.moving.clear();
     }
 
-    /// The ledger has accepted these rows on top of `before`.
+    /// Records that the ledger has applied the placement changes `rows` to the state `before`.
     pub(super) fn placed(&mut self, now: Duration, before: &State, rows: &[PlacementChange]) {
         let is_single = |row: &&PlacementChange| {
             before
@@ -92,7 +92,7 @@ impl Moves {
         }
     }
 
-    /// Looks at how far the hosts have come. `now_ms` is the wall clock.
+    /// Updates the unfinished moves from the state and the hosts' reports. `now_ms` is the wall clock.
     pub(super) fn follow(
         &mut self,
         now: Duration,

@@ -1,12 +1,10 @@
-//! How a voter that does not lead hands a member's stream on to the leader.
+//! Relays a member's stream from a voter that is not the leader to the leader.
 //!
 //! ```text
 //!  member ── up ──► forward ──► leader ── down ──► until_another_leads ──► member
 //! ```
 //!
-//! When the leader is gone the member's stream stays open: this voter will know who leads next, and the member has nobody better to ask.
-//! The stream ends without a status once another one leads. Then the member attaches again, here, at once. If nobody does in time, the
-//! member notices that no heartbeat is acknowledged, and tries another voter.
+//! When the leader is gone, the member's stream stays open, because this voter will learn the next leader, and the member has no better voter to ask. Once another voter leads, the stream ends without a status, and the member at once attaches to this voter again. If no leader is elected in time, the member notices that its heartbeats are not acknowledged, and tries another voter.
 
 use std::sync::Arc;
 
@@ -25,8 +23,7 @@ use super::{
     session::{BUFFER, DownStream},
 };
 
-/// What a member sends, for a call to the leader; heartbeats go with those of others where they can. The member is read on when that call
-/// has ended, until `stop`.
+/// Returns the member's messages as the request stream of a call to the leader. Heartbeats go into the batch instead where possible. The member's stream is still read after that call has ended, until `stop`.
 pub(super) fn forward(
     mut up: impl Stream<Item = Up> + Send + Unpin + 'static,
     stream: Arc<BatchedStream>,
@@ -40,7 +37,7 @@ pub(super) fn forward(
             {
                 continue;
             }
-            // What is lost now, the member sends again on its next stream.
+            // If a message is lost here, the member sends it again on its next stream.
             let _ = to.send(message).await;
         }
     });

@@ -61,10 +61,10 @@ use crate::replicate::{
     volume::Replicas,
 };
 
-/// A seat that was served for so long is tried again soon, as after a first failure.
+/// If a seat fails after it was served for this long, the backoff starts again from its first step.
 const STEADY: Duration = Duration::from_mins(1);
 
-/// The inputs of a seat.
+/// The inputs and outputs of the task that keeps this member's seat.
 pub struct SeatKeeper {
     pub settings: Settings,
     pub environment: Environment,
@@ -80,8 +80,7 @@ pub struct SeatKeeper {
     pub ledger: watch::Sender<Option<Ledger>>,
     /// Publishes why the ledger is not open; `None` while it is, and where there is none.
     pub problem: watch::Sender<Option<String>>,
-    /// Publishes the seat whose replica is an older copy, until another one has the state. It must not vote, and can go on if no other voter is
-    /// left.
+    /// Publishes the seat whose replica is an older copy, until a new replica has the state. The older replica must not vote, but the ledger can be recovered from it if no other voter is left.
     pub older: watch::Sender<Option<NodeId>>,
     /// A seat that the ledger gave to this process and whose replica was not opened yet.
     pub given: Option<NodeId>,
@@ -90,9 +89,7 @@ pub struct SeatKeeper {
 impl SeatKeeper {
     /// Serves the seat that this volume has, or asks for one, until `stop`.
     ///
-    /// What ends a seat before, such as a full disk, is logged and shown as what readiness waits for, and the seat is opened
-    /// again. Meanwhile this member is a host as before, through other voters: a process that ended and could not begin again
-    /// would stop nothing that is `Single` when its lease is over (docs/adr/0019).
+    /// An error that ends the seat earlier, such as a full disk, is logged and reported by the readiness probe, and the seat is opened again. Meanwhile this member stays a host, through other voters. The process does not exit, because a process that could not restart would not stop its `Single` workloads when its lease expires (docs/adr/0019).
     #[must_use]
     pub fn keep(mut self, stop: CancellationToken) -> BoxFuture<'static, anyhow::Result<()>> {
         Box::pin(async move {
@@ -104,7 +101,7 @@ impl SeatKeeper {
                 self.ledger.send_replace(None);
                 let why = match served {
                     Ok(()) if stop.is_cancelled() => return Ok(()),
-                    // The ledger goes on in another replica.
+                    // The ledger continues in another replica, after a succession.
                     Ok(()) => continue,
                     Err(why) => format!("{why:#}"),
                 };
@@ -166,7 +163,7 @@ impl SeatKeeper {
                 closed.context("failed to close the ledger")
             }
             Err(why) => {
-                // It has failed already, and is closed so that it can be opened again.
+                // The ledger has already failed. Close it so that it can be opened again.
                 let _ = ledger.close().await;
                 if let Some(unfit) = why.downcast_ref::<Unfit>() {
                     let (replicas, why) = (self.replicas(), unfit.to_string());
@@ -178,13 +175,12 @@ impl SeatKeeper {
         }
     }
 
-    /// Asks for a seat and opens it. `None` at `stop`, or if this member is to go on alone. While a disk takes no writes, the seat
-    /// that was given first is tried again: each question is an entry of the ledger.
+    /// Requests a seat and opens its replica. Returns `None` at `stop`, or if this member is to recover the ledger alone. While the disk rejects writes, the first assigned seat is retried, because each request adds an entry to the ledger.
     async fn new_seat(
         &mut self,
         stop: &CancellationToken,
     ) -> anyhow::Result<Option<(Ledger, NodeId)>> {
-        // What another ledger gave is no seat in this one.
+        // A seat from before a succession is not valid in this ledger.
         let first = self.first_index();
         self.given = self.given.filter(|node| node.0 >= first);
         if self.given.is_none() {
@@ -203,7 +199,7 @@ impl SeatKeeper {
         }
     }
 
-    /// The seat that the ledger gives to this member. Waits for ever if it wants none.
+    /// Requests a seat from the ledger. Never returns if this member has no peer address.
     async fn ask_for_a_seat(&self) -> anyhow::Result<NodeId> {
         match self.settings.peer_address.clone() {
             Some(address) => volunteer(&self.uplink, address, self.environment.build.level).await,
@@ -211,7 +207,7 @@ impl SeatKeeper {
         }
     }
 
-    /// Runs all that a voter runs until `stop`, until a part of it ends, or until the ledger is to go on otherwise than `now`.
+    /// Runs the voter's tasks until `stop`, until a task ends, or until the membership's heir or succession differs from `now`.
     async fn serve_until(
         &self,
         ledger: &Ledger,
@@ -241,7 +237,7 @@ impl SeatKeeper {
             why = ledger.rewound() => Err(why.into()),
             Some(ended) = tasks.join_next() => {
                 ended.context("a task of the voter panicked")?.context("the voter stopped")?;
-                // Without an error they end at `stop`, and when the ledger is closed under them.
+                // A task ends without an error only at `stop`, or when the ledger is closed.
                 anyhow::ensure!(stop.is_cancelled(), "the voter's ledger is closed");
                 Ok(())
             }
@@ -276,7 +272,7 @@ impl SeatKeeper {
         Ok(ledger)
     }
 
-    /// Everything a voter runs: its listener, the leader's loop, the growth of the quorum.
+    /// Starts the voter's tasks, such as its listener, the leader's loop and the changes of the voters.
     async fn serve(
         &self,
         ledger: &Ledger,
@@ -358,7 +354,7 @@ impl SeatKeeper {
         let known: BTreeSet<PublicKey> = voters.map(|voter| voter.key).collect();
         let members = MemberKeys::new(known);
         let services = Services {
-            // A replica may know from its log alone who votes, and has to answer.
+            // A replica may know a voter only from its log, and must still answer that voter.
             strangers: Routes::new(few).add_service(raft.clone().max_decoding_message_size(small)),
             members: Routes::new(federation.max_decoding_message_size(MAX_MESSAGE_BYTES))
                 .add_service(raft)

@@ -40,7 +40,7 @@ use super::{
 };
 use crate::replicate::propose::ProposeError;
 
-/// Messages buffered for a member. When the buffer is full the session waits; meanwhile several slices become one.
+/// Messages buffered for a member. When the buffer is full the session waits; meanwhile several updates of the slice are coalesced.
 pub(super) const BUFFER: usize = 64;
 
 /// The messages from the voter to the member.
@@ -49,18 +49,18 @@ pub(super) type DownStream = BoxStream<'static, Result<Down, Status>>;
 /// Commands of one member waiting for the ledger. A member has one in flight, so a full queue shows a broken client.
 const COMMANDS: usize = 8;
 
-/// Questions of one member waiting for an answer. One more ends the stream: this operator asks fewer at a time.
+/// Questions of one member waiting for an answer. One more question ends the stream, because a well-behaved operator asks fewer at a time.
 const QUESTIONS: usize = 8;
 
-/// Who opens a stream.
+/// The operator that opens a stream.
 pub(super) struct Attaching {
     /// The member's key.
     pub(super) key: PublicKey,
-    /// Which of its operators it is.
+    /// Whether the operator is the member's active operator or a standby.
     pub(super) role: Role,
-    /// What it has from earlier streams.
+    /// The data that the operator already has from earlier streams.
     pub(super) known: Known,
-    /// The voter that relays the stream, if its heartbeats may come apart from it.
+    /// The voter that relays the stream, if that voter may send the stream's heartbeats separately in a batch.
     pub(super) relayed: Option<RelayedAs>,
 }
 
@@ -162,7 +162,7 @@ async fn run(
 }
 
 impl Session {
-    /// Does everything for the member until the stream has to end. Returns why.
+    /// Serves the member until the stream has to end, and returns the reason.
     async fn serve(&self, up: ReceiverStream<Up>, known: Known) -> Status {
         let (commands_tx, commands_rx) = mpsc::channel(COMMANDS);
         let (questions_tx, questions_rx) = mpsc::channel(QUESTIONS);
@@ -215,12 +215,12 @@ impl Session {
         let (leader, name) = (&self.leader, &self.name);
         match self.role {
             Role::Active => leader.hosts.detach(name, &self.down),
-            // With its term the leader has forgotten who stood by.
+            // The leader has already cleared its list of standbys at the end of the term.
             Role::Standby if leader.ledger.leadership().borrow().term != self.term => {}
             Role::Standby => leader.change_standing(|it| it.stands_by(name, false)),
         }
         if let Some(relayed) = &self.relayed {
-            // A relay that has restarted begins with the same numbers.
+            // A relay that has restarted reuses its stream numbers, so remove only this session's entry.
             let mut streams = leader.relayed.lock();
             if streams
                 .get(relayed)
@@ -328,7 +328,7 @@ impl Session {
         Ok(())
     }
 
-    /// Takes over the reports about the names that this member serves.
+    /// Stores this member's reports about the DNS names that it serves.
     fn name_reports(&self, bytes: &[u8]) -> Result<(), Status> {
         let difference: TableDifference<WorkloadKey, NameReport> = serde_json::from_slice(bytes)
             .map_err(|error| {
@@ -357,7 +357,7 @@ impl Session {
         Ok(())
     }
 
-    /// Takes over a report. With one that this leader cannot use, the member counts as never full: ending its stream would cost its lease.
+    /// Stores a capacity report. After an invalid report the member counts as never full, because ending its stream would cost the member its lease.
     fn capacity(&self, measured: &[u8]) {
         let capacity = match measured {
             [] => None,
@@ -372,7 +372,7 @@ impl Session {
         self.leader.set_capacity(&self.name, capacity);
     }
 
-    /// Proposes one command after the other: a member's numbers must reach the log in order.
+    /// Proposes one command after the other: a member's sequence numbers must reach the log in order.
     async fn execute(&self, mut commands: mpsc::Receiver<Proposal>) -> Status {
         while let Some(Proposal { ticket, command }) = commands.recv().await {
             let signed: SignedCommand = match serde_json::from_slice(&command) {
@@ -429,12 +429,12 @@ impl Session {
             .unwrap_or_else(|| Status::cancelled("the member ended the stream"))
     }
 
-    /// Answers one question after the other, in a task of its own: an answer may take as long as a plan of everything.
+    /// Answers one question after the other, in a task of its own: an answer may take as long as a full plan.
     async fn answer(&self, mut questions: mpsc::Receiver<Question>) -> Status {
         while let Some(Question { ticket, question }) = questions.recv().await {
             let (leader, asker) = (self.leader.clone(), self.name.clone());
             let replied = async {
-                // It is given back before hosts are asked.
+                // The permit is released before the hosts are asked.
                 let _turn = self.leader.answering.acquire().await;
                 let reply = async move { blocking(|| leader.reply(&asker, &question)) };
                 tokio::spawn(reply).await
@@ -484,7 +484,7 @@ impl Session {
     }
 }
 
-/// The reports on what `member` has to run, keep ready or remove, cut as hosts cut them: others would only fill the leader's memory.
+/// Keeps only the reports about workloads that `member` has to run, keep ready or remove, and truncates them as hosts do. Other reports would only fill the leader's memory.
 fn expected(
     state: &State,
     member: &MemberName,

@@ -69,7 +69,7 @@ pub(super) struct Sessions {
 
     /// Connections to the leader.
     pub(super) peers: Arc<Peers>,
-    /// What this voter's own member knows: the voters of today, also when this replica does not learn them any more.
+    /// The slice of this voter's own member. It lists the current voters even if this replica no longer receives entries.
     pub(super) slice: watch::Receiver<Option<Arc<Slice>>>,
     /// The heartbeats that this voter relays.
     pub(super) batches: Batches,
@@ -201,19 +201,18 @@ impl Sessions {
         let down =
             futures::stream::select(down, acknowledged).map_ok(move |it| as_told_by(&name, it));
         let down = relay::until_another_leads(followed, down, leadership);
-        // The member is read for as long as it is told something.
+        // Keep reading the member's stream for as long as this response stream exists.
         Ok(down.inspect(move |_| _ = &ends).boxed())
     }
 
-    /// `status`, which tells a caller whom to ask instead. Without that, a member that knows only voters of the past would
-    /// ask them for ever: what is not replicated to them any more they do not know.
+    /// Adds the current voters to `status`, so that the caller can ask them instead. Otherwise a member that knows only former voters would ask those forever, because their replicas no longer receive the changes.
     fn elsewhere(&self, status: Status) -> Status {
         let slice = self.slice.borrow().clone();
         let voters = slice.map(|slice| voters_of(&slice, Some(&self.key())));
         ask_instead(status, voters.unwrap_or_default())
     }
 
-    /// Has the leader decide about a newcomer's admission.
+    /// Forwards a newcomer's request to join to the leader.
     async fn relay_join(&self, request: JoinRequest) -> Result<Response<JoinResponse>, Status> {
         let leader = self
             .leader()
@@ -233,7 +232,7 @@ impl Sessions {
         self.peer(leader)
     }
 
-    /// The address and key of a voter, if it is another than this.
+    /// The address and key of a voter, unless it is this voter.
     fn peer(&self, node: Option<NodeId>) -> Option<Peer> {
         self.ledger().read(|state| {
             let (_, member) = state.member_at(node?)?;
@@ -254,7 +253,7 @@ impl Sessions {
         let ledger = self.ledger();
         let check = || ledger.read(|state| precheck(state, &ledger.federation(), &signed));
         if check().is_err() {
-            // A leader that has just begun may not have applied the invitation yet, and one that was deposed may never get it.
+            // A leader that has just begun may not have applied the invitation yet, and a deposed leader may never get it.
             let confirmed = ledger.confirm_leadership().await;
             confirmed.map_err(|error| unavailable(&error))?;
         }
@@ -413,7 +412,7 @@ fn received(mut stream: Streaming<Up>) -> ReceiverStream<Up> {
     let (sender, receiver) = mpsc::channel(BUFFER);
     tokio::spawn(async move {
         loop {
-            // Whoever was refused may keep its side open, and the stream is in memory as long as this is.
+            // A refused caller may keep its side open, and the stream stays in memory as long as this task runs.
             let message = tokio::select! {
                 () = sender.closed() => return,
                 message = stream.message() => message,

@@ -1,4 +1,4 @@
-//! What members receive of the ledger: their whole slices, then differences; and what most voters signed of it.
+//! Sends each member its slice of the ledger: first the whole slice, then differences. Also sends the proofs of the checkpoints that a majority has signed.
 //!
 //! ```text
 //!  entry applied ─┐                      ┌─ concerned: at once ─────────┐
@@ -6,8 +6,7 @@
 //!  report heard  ─┘   (one task)         └─ others: with the next round ┘   (each session)
 //! ```
 //!
-//! A change costs nothing for members that it does not concern. They are told of it together with others, the later the more members there
-//! are: by default within a quarter of a second, and within ten seconds where there are 10,000. Then it is written once for all of them.
+//! A change costs nothing for the members that it does not concern. They get it in a batch with other changes, after a delay that grows with the number of members: by default within a quarter of a second, and within ten seconds with 10,000 members. That batch is serialized once for all of them.
 
 use std::{convert::Infallible, iter, sync::Arc, time::Duration};
 
@@ -26,7 +25,7 @@ use tonic::Status;
 
 use super::{admission::admitted, leader_state::LeaderState, session::Session};
 
-/// [`patience`], for each member that there is.
+/// The time that each member of the federation adds to [`patience`].
 const PATIENCE_PER_MEMBER: Duration = Duration::from_millis(1);
 
 /// Keeps the slices of `term` up to date until the ledger is closed.
@@ -40,7 +39,7 @@ pub(super) async fn publish(leader: Arc<LeaderState>, term: u64) {
         standing.mark_unchanged();
         let concerned = slices.advance(leader.ledger.state(), leader.standing());
         leader.feed.publish(&slices, &concerned);
-        // Half of the time until the round, and half for the last one's turn.
+        // Half of the delay passes before the round begins, and the members' turns are spread over the other half.
         let half = patience(slices.state()) / 2;
         let due = *round.get_or_insert_with(|| Instant::now() + half);
         let changed = async {
@@ -66,14 +65,14 @@ pub(super) async fn publish(leader: Arc<LeaderState>, term: u64) {
     }
 }
 
-/// For how long members may not know what does not concern them.
+/// Returns the maximum delay until a member gets a change that does not concern it.
 fn patience(state: &State) -> Duration {
     let members = u32::try_from(state.members.len()).unwrap_or(u32::MAX);
     let look_every = state.timings.look_every();
     look_every.max(PATIENCE_PER_MEMBER * members)
 }
 
-/// The messages of an update. The last one says that it is all there.
+/// Splits an update into messages. The last message marks the update as complete.
 fn messages(pieces: Vec<Bytes>) -> impl Iterator<Item = down::Message> {
     let parts = pieces.into_iter().flat_map(|piece| {
         let starts = (0..piece.len()).step_by(SLICE_PART_BYTES);
@@ -90,7 +89,7 @@ fn messages(pieces: Vec<Bytes>) -> impl Iterator<Item = down::Message> {
 }
 
 impl Session {
-    /// Sends the whole slice, then differences, as fast as the member reads them. Leaves out what is `known`.
+    /// Sends the whole slice, then differences, as fast as the member reads them. Omits the data in `known`.
     pub(super) async fn push_slices(&self, known: Known) -> Status {
         match self.follow_slices(known).await {
             Ok(never) => match never {},
@@ -100,7 +99,7 @@ impl Session {
 
     async fn follow_slices(&self, known: Known) -> Result<Infallible, Status> {
         let mut reader = self.leader.feed.reader(&self.name);
-        // Not before everything is in it that was committed before this term: it is applied by now.
+        // The first slice must contain all entries that were committed before this term. This replica has applied them by now.
         let least = self.leader.ledger.read(|state| state.index);
         let is_ready = |newest: &Option<Arc<Slices>>| {
             newest
@@ -116,7 +115,7 @@ impl Session {
         loop {
             let slices = reader.next().await.map_err(stopping)?;
             let slices = slices.ok_or_else(no_leader)?;
-            // What concerned the member it has read already, perhaps of a later moment than a round.
+            // Skip a round that is no newer than the last update: a change that concerned the member may have come first.
             if slices.number() > number {
                 let now = self.slice(&slices)?;
                 let pieces = slices.difference((&told, number), &now);
@@ -139,12 +138,12 @@ impl Session {
         slice.ok_or_else(|| revoked(&self.name))
     }
 
-    /// Sends what most voters signed, now and whenever it is new.
+    /// Sends the member's proof for the newest signed checkpoint, and again for each new checkpoint.
     pub(super) async fn push_proofs(&self) -> Status {
         let mut proven = self.leader.ledger.proven();
         loop {
             let newest = proven.borrow_and_update().clone();
-            // No handover leads on from a checkpoint of a lower level.
+            // Skip a checkpoint of a lower level, because no chain of handovers starts from it.
             let newest = newest.filter(|it| {
                 self.leader
                     .ledger
@@ -164,7 +163,7 @@ impl Session {
         }
     }
 
-    /// Sends an update that is written; nothing if there is none.
+    /// Sends a serialized update. Sends nothing if `pieces` is empty.
     async fn send_update(&self, pieces: Vec<Bytes>) -> Result<(), Status> {
         for message in messages(as_told_by(&self.leader.name, pieces)) {
             self.send(message).await?;

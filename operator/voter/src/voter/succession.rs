@@ -1,4 +1,4 @@
-//! How a voter goes on as the only one, because its owner has decided that a majority will not return (docs/adr/0026).
+//! Recovers the ledger with this member as its only voter, after the member's owner has decided that a majority will not return (docs/adr/0026).
 
 use anyhow::{Context, ensure};
 use hanse_core::{
@@ -15,8 +15,7 @@ use crate::replicate::{
 };
 
 impl SeatKeeper {
-    /// Makes the replica that is to go on the whole ledger, if there is one. An attempt that fails is made again, from the old replica, which
-    /// stays as it is. What it has made is deleted first: it would be taken for this member's seat.
+    /// Recovers the ledger from the replica that the membership names as its heir, if any. A failed attempt is repeated from the old replica, which stays unchanged. The failed attempt's replica is deleted first, because it would be mistaken for this member's seat.
     pub(super) fn go_on_alone(&self) -> anyhow::Result<()> {
         let membership = self.membership.now();
         if let Some(begun) = membership.begun {
@@ -42,7 +41,7 @@ impl SeatKeeper {
             self.membership.change(|it| it.begun = Some(seat))?;
             Ok(self.replicas().of(seat))
         };
-        // The replica may be older than the last rotations.
+        // The replica may be older than the last key rotations.
         let ring = self.credentials.ring();
         let mut attempt = succeed(&heir(ring.newest()), new);
         for former in &ring.keys()[1..] {
@@ -85,8 +84,7 @@ impl SeatKeeper {
         succession.map_or(0, |it| it.index)
     }
 
-    /// Deletes what was restored from a backup once this replica has the state: a new one is empty until the leader sends it. Deletes the
-    /// replicas of former seats once this one votes, but for the last before it: it may have what was lost with a majority.
+    /// Deletes a restored backup once this replica has the state; a new replica is empty until the leader sends the state. Once this replica votes, deletes the replicas of former seats except the most recent, which may hold entries that were lost with a majority.
     pub(super) async fn forget_former(&self, node: NodeId, ledger: &Ledger) {
         if !comes_to(ledger, |state| state.federation.is_some()).await {
             return;
@@ -104,7 +102,7 @@ impl SeatKeeper {
     }
 }
 
-/// Waits until this is true of the replica's state. `false` if it has stopped before.
+/// Waits until `is_so` is true for the replica's state. Returns `false` if the ledger stops first.
 async fn comes_to(ledger: &Ledger, is_so: impl Fn(&State) -> bool) -> bool {
     let mut applied = ledger.applied();
     while !ledger.read(&is_so) {

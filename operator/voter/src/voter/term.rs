@@ -1,4 +1,4 @@
-//! One term of leading: every decision that is due, in the order of its urgency.
+//! One term as leader: makes every decision that is due, in the order of urgency.
 
 mod assignments;
 mod raise;
@@ -22,14 +22,14 @@ use tracing::{info, warn};
 use super::{failovers::Failovers, leader_state::LeaderState, metrics::VoterMetrics};
 use crate::replicate::{ledger::Ledger, membership::SILENT_VOTER_AFTER, propose::ProposeError};
 
-/// What every term of this voter needs.
+/// The state that all terms of this voter as leader share.
 pub(super) struct Leader {
     /// Leases and standings, shared with the sessions.
     pub(super) state: Arc<LeaderState>,
 
     /// For how long all voters must know a level before the federation is raised to it.
     pub(super) raises_after: Duration,
-    /// What this voter's own member knows, of the leader before too.
+    /// The newest slice of this voter's own member, which may still be from the previous leader.
     pub(super) slice: watch::Receiver<Option<Arc<Slice>>>,
     /// The metrics of the voter.
     pub(super) metrics: VoterMetrics,
@@ -40,7 +40,7 @@ impl Leader {
         &self.state.ledger
     }
 
-    /// Whether the own member's newest slice lists a standby operator of the member that votes as `node`.
+    /// Whether this voter's own member's newest slice lists a standby operator of the member that votes as `node`.
     pub(super) fn knew_standby(&self, node: NodeId) -> bool {
         let state = self.ledger().state();
         let Some((member, _)) = state.member_at(node) else {
@@ -57,11 +57,11 @@ impl Leader {
     }
 }
 
-/// One term of leading.
+/// The leader's state for one term.
 pub(super) struct Term<'a> {
     leader: &'a Leader,
     number: u64,
-    /// When it began, on this voter's monotonic clock.
+    /// When the term began, on this voter's monotonic clock.
     began: Duration,
     federation: FederationId,
 
@@ -71,11 +71,11 @@ pub(super) struct Term<'a> {
     proposed: Proposed<Vec<PlacementChange>>,
     /// The decision that the ledger last rejected.
     rejected: Proposed<Command>,
-    /// Plans, and remembers what it planned on.
+    /// The planner, which remembers the inputs of its last plan.
     planner: Planner,
-    /// What hosts do over time.
+    /// Derives observations from the hosts' reports over time.
     observer: Observer,
-    /// Who is silent.
+    /// The silent members.
     suspects: Suspects,
     /// How long failovers take.
     failovers: Failovers,
@@ -112,8 +112,7 @@ impl<'a> Term<'a> {
         self.fence().await?;
         self.settle().await?;
         self.raise().await?;
-        // Members are about to report what they run and can still run, and a plan without their reports would overfill them. This is read
-        // before the suspects, because the heartbeat that ends the wait can also end a suspicion. That heartbeat starts another pass.
+        // Early in a term, members have not yet reported their workloads and capacities, and a plan would overfill them. `is_early` is read before the suspects, because the heartbeat that ends the wait can also end a suspicion. That heartbeat starts another pass.
         let now = self.leader.state.now();
         let is_early = self.leader.state.lessor(|lessor| lessor.is_early(now));
         self.suspect().await;
@@ -133,8 +132,7 @@ impl<'a> Term<'a> {
         if !is_due {
             return Ok(());
         }
-        // A deposed leader must not expire a lease; this call fails on it. A leader that a majority does not answer in time
-        // asks again: the deadlines stay as they are, and a heartbeat that arrives meanwhile counts.
+        // A deposed leader must not expire a lease, and this call fails on a deposed leader. If a majority does not answer in time, the next pass retries: the deadlines stay as they are, and a heartbeat that arrives meanwhile counts.
         let confirmed = self.leader.ledger().confirm_leadership().await;
         let was_confirmed = std::mem::replace(&mut self.confirmed, confirmed.is_ok());
         if let Err(error) = confirmed {
@@ -143,7 +141,7 @@ impl<'a> Term<'a> {
             }
             return Ok(());
         }
-        // By the time before that call: this process may have stood still in it.
+        // Use the time from before that call, because this process may have been paused during the call.
         let due = self.leader.state.lessor(|lessor| lessor.due(now));
         if due.is_empty() {
             return Ok(());
@@ -228,7 +226,7 @@ impl<'a> Term<'a> {
         }
     }
 
-    /// Takes over who is silent. Only while a majority answers: a leader that is cut off hears nobody.
+    /// Updates the set of silent members. A member is added only while a majority answers, because all members seem silent to a leader that is cut off.
     async fn suspect(&mut self) {
         let now = self.leader.state.now();
         let silent = self.leader.state.away(now);
@@ -265,7 +263,7 @@ impl<'a> Term<'a> {
             .change_standing(|standing| standing.suspects = suspects);
     }
 
-    /// Takes over whose ledgers answer nothing. In a new term nobody has answered yet.
+    /// Records the voters whose replicas do not answer. Skips the start of a term, when no voter has answered yet.
     fn note_voters(&self) {
         let state = &self.leader.state;
         if state.now().saturating_sub(self.began) < SILENT_VOTER_AFTER {
@@ -274,7 +272,7 @@ impl<'a> Term<'a> {
         state.note_voters(state.ledger.silent_voters(SILENT_VOTER_AFTER));
     }
 
-    /// Whether a lease has ended, or other members are silent than before.
+    /// Whether a lease has expired, or the set of silent members has changed.
     fn has_urgent_decision(&self) -> bool {
         let now = self.leader.state.now();
         let state = &self.leader.state;
@@ -328,7 +326,7 @@ impl<'a> Term<'a> {
         }
         self.proposed.note(&plan, now);
         for (number, changes) in assignments::of(&plan).enumerate() {
-            // The rest of the plan is made again after what is more urgent.
+            // The rest of the plan is computed again after the more urgent decision.
             if number > 0 && self.has_urgent_decision() {
                 return Ok(());
             }
@@ -337,7 +335,7 @@ impl<'a> Term<'a> {
         Ok(())
     }
 
-    /// Has the ledger keep what losses cost, once that is known.
+    /// Records the cost of each member's loss in the ledger, once that cost is final.
     async fn note_costs(&mut self, state: &State) -> Result<(), ProposeError> {
         if state.level < Level::HISTORY {
             return Ok(());
@@ -353,7 +351,7 @@ impl<'a> Term<'a> {
         Ok(())
     }
 
-    /// Has the ledger accept rows of a plan that was made on `state`.
+    /// Proposes `changes`, which are rows of a plan that was computed from `state`.
     async fn assign(
         &mut self,
         state: &State,
@@ -386,7 +384,7 @@ impl<'a> Term<'a> {
         let level = ledger.read(|state| state.level);
         let names_term = level >= Level::DECISIONS_OF_THE_LEADER;
         let term = if names_term { self.number } else { 0 };
-        // Handovers take numbers of this lane too.
+        // Handovers also use sequence numbers of the leader's lane.
         let sequence = 1 + ledger.read(|state| {
             state
                 .issuers

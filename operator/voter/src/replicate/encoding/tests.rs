@@ -137,7 +137,7 @@ fn what_cannot_be_read_says_why() {
     );
 }
 
-/// Bytes of a disk or of another voter: each of them changed in turn, or with the rest missing. Whatever comes of it, nothing panics.
+/// Decoding never panics on bytes from a disk or from another voter, with any one byte changed or with the end cut off.
 #[test]
 fn damaged_bytes_are_another_value_or_an_error() {
     let decode = |bytes: &[u8]| {

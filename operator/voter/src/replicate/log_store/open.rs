@@ -1,4 +1,4 @@
-//! How a log is opened: whether it is whole, whose it is, and what its tail has that its tables do not have.
+//! Opens a log: checks its owner and its integrity, and moves the entries in its tail into its tables.
 
 use std::{io, sync::Arc};
 
@@ -15,7 +15,7 @@ use crate::replicate::{
     tail::{Key, OpenTailError, Tail},
 };
 
-/// The file.
+/// The name of the log's database file.
 const FILE: &str = "log.redb";
 
 const BELONGS_TO: &str = "belongs to";
@@ -41,9 +41,7 @@ pub enum OpenLogError {
 }
 
 impl LogStore {
-    /// Opens the log of `node` in `federation`. A log never changes its node: a voter that opened the log of another would
-    /// vote in that node's name. One that does not exist is created only for an `is_new` node: with the log of any other,
-    /// what it voted for is lost.
+    /// Opens the log of `node` in `federation`. A log never changes its node, because a voter that opened another node's log would vote in that node's name. A missing log is created only if `is_new`. For any other node, a missing log means that its vote is lost.
     pub fn open(
         directory: &dyn Directory,
         federation: FederationId,
@@ -60,7 +58,7 @@ impl LogStore {
                 tail: Mutex::default(),
                 committed: Mutex::default(),
                 recent: Recent::default(),
-                // Nobody knows what an earlier process left in it.
+                // The free space that an earlier process left in the file is unknown, so the first purge compacts the file.
                 taken: COMPACT_AFTER.into(),
             }),
         };
@@ -100,7 +98,7 @@ impl LogStore {
         })
     }
 
-    /// Opens the tail, and has the tables take over what an earlier process left there.
+    /// Opens the tail, and moves the entries that an earlier process left there into the tables.
     fn open_tail(&self, directory: &dyn Directory) -> Result<(), OpenLogError> {
         let key = self.mark(TAIL, |key| Ok(Key::try_from(key).unwrap_or_default()));
         let key = key.map_err(OpenLogError::Read)?;
@@ -129,7 +127,7 @@ impl LogStore {
         Ok(())
     }
 
-    /// The node and federation of the log. One that has none is assigned to `node` if that `is_new`.
+    /// Returns the federation and the node that own the log. A log without an owner is assigned to `node` if `is_new`.
     fn claim(
         &self,
         federation: FederationId,

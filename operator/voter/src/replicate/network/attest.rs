@@ -22,7 +22,7 @@ use crate::replicate::{
 /// How long a voter may take to serialize and hash its state.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(20);
 
-/// Calls for signatures that are under way. Dropping it cancels them.
+/// A set of pending requests for signatures. Dropping the set cancels the requests.
 pub(in crate::replicate) struct Canvass {
     network: Network,
     calls: JoinSet<Option<(PublicKey, Attestation)>>,
@@ -51,7 +51,7 @@ impl Network {
         }
     }
 
-    /// The newest state as a snapshot, signed by most voters. They keep only their last states, so the stored snapshot is too old.
+    /// Returns the newest state as a snapshot, with the signatures of a majority. The voters keep only their most recent states, so they could not sign the stored snapshot.
     pub(super) async fn certified_snapshot(&self) -> Option<(Snapshot, Certificate)> {
         let version = self.state.newest();
         let state = &version.state;
@@ -74,7 +74,7 @@ pub(in crate::replicate) fn are_most_voters(signers: &BTreeSet<PublicKey>, state
 }
 
 impl Canvass {
-    /// This voter's signature of `message` and valid signatures of others, as soon as they are enough.
+    /// Returns this voter's signature of `message` and the valid signatures of other voters, as soon as `are_enough` accepts the signers.
     pub(in crate::replicate) async fn until(
         mut self,
         message: &[u8],

@@ -1,12 +1,11 @@
-//! What a leader sends another voter over one stream.
+//! Pipelines a leader's append requests to another voter over one stream.
 //!
 //! ```text
 //!  leader   entries ──────►          committed ──► entries ──────►
 //!  voter             ◄────── stored                ◄── heard ◄────── stored
 //! ```
 //!
-//! Entries wait until those before them are stored, so that all that come meanwhile travel together. They do not wait for the answer to the
-//! notice that an entry is committed. With a call for each message they would.
+//! New entries wait until the voter has stored the previous entries, so that all entries that arrive meanwhile are sent in one batch. Entries do not wait for the answer to a commit notice, as they would with one call for each message.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -28,21 +27,20 @@ use tonic::{Status, Streaming};
 use super::Line;
 use crate::replicate::engine::{LogId, TypeConfig};
 
-/// How many messages may be without an answer.
+/// The maximum number of unanswered messages.
 const MOST_SENT: usize = 16;
 
-/// How long the answer to entries may take: the largest message over 7 Mbit/s. A connection that is dead ends before that by itself.
-/// The engine's time limit is that of a heartbeat. It would send the same again and again over a link that needs longer.
+/// The timeout for a message with entries: enough for the largest message over 7 Mbit/s. A dead connection fails sooner by itself. The engine's own timeout is that of a heartbeat, so on a slower link it would resend the same entries forever.
 const ENTRIES_WITHIN: Duration = Duration::from_secs(10);
 
-/// What the engine is told of one message.
+/// The result that the engine gets for one message.
 type Outcome = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// A message that was sent.
 pub(super) struct Sent {
     pub(super) term: u64,
     pub(super) previous: Option<LogId>,
-    /// Up to where the other voter has everything once it has stored this.
+    /// The last entry that the other voter has once it has stored this message.
     pub(super) last: Option<LogId>,
     has_entries: bool,
     /// How long the answer may take.
@@ -76,7 +74,7 @@ pub(super) struct Pipeline<'s, S: Stream> {
     requests: Fuse<S>,
     to: mpsc::Sender<AppendRequest>,
     answers: Streaming<AppendResponse>,
-    /// What is not answered yet, in order.
+    /// The unanswered messages, the oldest first.
     sent: VecDeque<Sent>,
 }
 
@@ -98,7 +96,7 @@ where
         let line = &*line;
         let (to, messages) = mpsc::channel(MOST_SENT);
         let sent = Sent::now(&first, &option);
-        // It has room for it.
+        // The new channel has room for this message.
         let _ = to.try_send(line.append_request(&first));
         let call = client.replicate(ReceiverStream::new(messages));
         let answers = line.ask(RPCTypes::AppendEntries, sent.limit, call).await?;
@@ -112,13 +110,13 @@ where
         }))
     }
 
-    /// Sends what may be sent until the next answer. Returns that, and the stream if it goes on.
+    /// Sends requests until the next answer arrives. Returns that answer, and the pipeline unless the stream has ended.
     pub(super) async fn next(mut self) -> Option<(Outcome, Option<Self>)> {
         loop {
             let Some(first) = self.sent.front() else {
                 tokio::select! {
                     biased;
-                    // Whatever has ended it, the next message opens another stream.
+                    // Whatever ended the stream, the next message opens a new stream.
                     _ = self.answers.message() => return None,
                     request = self.requests.next() => self.send(&request?).await,
                 }
@@ -144,11 +142,11 @@ where
 
     async fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) {
         self.sent.push_back(Sent::now(request, &self.option));
-        // The answers say why the stream has ended.
+        // If the stream has ended, the next read of an answer reports the reason.
         let _ = self.to.send(self.line.append_request(request)).await;
     }
 
-    /// The answer to the message that was sent first, and whether the other voter has all of it.
+    /// Parses the answer to the oldest unanswered message. Also returns whether the other voter stored all of that message's entries.
     fn read(
         &mut self,
         answer: Result<Option<AppendResponse>, Status>,
@@ -193,7 +191,7 @@ mod tests {
         raft_server::{Raft, RaftServer},
     };
 
-    /// Shows the test what it receives, and gives the test's answers.
+    /// A mock voter that reports the number of entries in each message, and replies with the test's answers.
     struct Voter {
         received: mpsc::Sender<usize>,
         answers: Mutex<Option<mpsc::Receiver<Result<AppendResponse, Status>>>>,
@@ -318,7 +316,7 @@ mod tests {
         node_id: 1,
     };
 
-    /// Entries after the one at `previous`, or the notice that it is committed.
+    /// Returns a request with `entries` entries after `previous`. Without entries, the request is a commit notice.
     fn request(previous: u64, entries: u64) -> AppendEntriesRequest<TypeConfig> {
         let id = |index| LogId::new(LEADER, index);
         let entry = |index| Entry {
@@ -363,7 +361,7 @@ mod tests {
         answer.send(stored()).await.unwrap();
         assert_eq!(index(outcomes.next().await), 3);
 
-        // Both are sent before either is answered.
+        // The commit notice and the next entry are both sent before either is answered.
         let (next, seen) = tokio::join!(outcomes.next(), async {
             let seen = [sees.recv().await, sees.recv().await];
             answer.send(stored()).await.unwrap();
@@ -373,7 +371,7 @@ mod tests {
         assert_eq!((index(next), seen), (3, [Some(0), Some(1)]));
         assert_eq!(index(outcomes.next().await), 4);
 
-        // A stream that ends while nothing waits for it is no failure.
+        // A stream that ends with no unanswered message is not a failure.
         drop(answer);
         assert!(outcomes.next().await.is_none());
     }

@@ -1,4 +1,4 @@
-//! Signs a fact for this voter's leader, if the own replica agrees.
+//! Signs a fact for this voter's leader, if this voter's replica confirms the fact.
 
 use hanse_core::{certificate::Attestation, command::tick_message, quorum};
 use hanse_operator_member::{environment::blocking, peer::proto::raft::AttestRequest};
@@ -10,7 +10,7 @@ use crate::replicate::{
     fingerprints::ANSWERS_WITHIN,
 };
 
-/// The most that a signed time differs from this voter's clock. Clocks with NTP differ by far less.
+/// The maximum difference between a time that this voter signs and its own clock. Clocks with NTP differ by far less.
 const MAX_SKEW_MS: u64 = 60_000;
 
 impl RaftService {

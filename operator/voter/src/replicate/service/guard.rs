@@ -22,7 +22,7 @@ use crate::replicate::{
     facts::snapshot_message,
 };
 
-/// The keys of these seats. A seat that `state` lacks counts and cannot sign: a leader may write any key into a configuration.
+/// Returns the key of each seat in `nodes`, from `state`. A seat that `state` lacks gets a zero key, so it counts as a voter but cannot sign. The keys in a configuration are not used, because a leader may write any key there.
 fn with_keys(nodes: &BTreeSet<u64>, state: &State) -> Voters {
     let key = |node| {
         state
@@ -59,7 +59,7 @@ impl RaftService {
                     .map(|nodes| with_keys(nodes, &state)),
             );
         }
-        // The ledger has checked it, with the keys of that time.
+        // The ledger has verified the last handover, with the keys that were valid then.
         sets.extend(
             state
                 .trust
@@ -91,7 +91,7 @@ impl RaftService {
             .map_err(stopped)
     }
 
-    /// The mandate in a message with `vote`, whose sender must be a voter.
+    /// Parses the mandate in a message with `vote`. Fails if the sender is not a voter.
     fn mandate(&self, vote: &Vote, sent: &[u8]) -> Result<Option<Mandate>, Status> {
         let node = NodeId(vote.leader_id.node_id);
         let mandate = serde_json::from_slice::<Mandate>(sent)
@@ -208,7 +208,7 @@ impl RaftService {
                 ));
             }
         }
-        // The engine commits up to the smaller of this and the last entry, without looking for it in the log.
+        // The engine commits up to the smaller of `leader_commit` and the last entry, without checking that `leader_commit` is in the log.
         if let Some(commit) = rpc
             .leader_commit
             .filter(|it| Some(*it) > applied && Some(it) < ids.last() && !ids.contains(it))
@@ -255,7 +255,7 @@ impl RaftService {
         Status::permission_denied(why)
     }
 
-    /// Checks that most believed voters hold the state in `snapshot`.
+    /// Checks that a majority of the trusted voters has signed `snapshot`.
     pub(super) fn check_certificate(
         &self,
         snapshot: &Snapshot,

@@ -1,4 +1,4 @@
-//! A log does not grow by what was replaced.
+//! Compaction and erasure remove old entries from the log.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A replica that holds something else than the others is found out, whatever was changed in it.
+//! A replica whose state differs from the other replicas is detected, whichever field was changed.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::replicate::{
     unfit::Unfit,
 };
 
-/// A change of what a voter has on its disk.
+/// A corruption of the state on a voter's disk.
 type Damage = fn(&mut State);
 
 const DAMAGES: [(&str, Damage); 5] = [
@@ -34,7 +34,7 @@ const DAMAGES: [(&str, Damage); 5] = [
     }),
 ];
 
-/// The newest snapshot in the directory, changed.
+/// Applies `change` to the newest snapshot in `directory`.
 fn damage(directory: &tempfile::TempDir, change: Damage) {
     let files = FileDirectory(directory.path().to_owned());
     let store = StateStore::open(&files, false).unwrap();
@@ -63,7 +63,7 @@ async fn a_replica_that_differs_from_a_majority_is_found_by_its_own_voter() {
                 (index, 3)
             );
         }
-        // All of them, because connections within one process outlive a voter.
+        // Kill all voters, because connections within one process outlive a voter.
         let mut disks = Vec::new();
         for voter in voters {
             disks.push((voter.ledger.node(), voter.killed().await));

@@ -62,7 +62,7 @@ async fn a_voter_killed_while_it_wrote_comes_back_to_the_same_chain() {
 
     let founder = Voter::open(&pipes, 1, FOUNDER_NODE, directory, nobody()).await;
     founder.has_applied(index + 1).await;
-    // The new term adds an entry of its own; what came before is as it was.
+    // The new term adds an entry of its own; the earlier entries are unchanged.
     let expected = hanse_core::chain::extend(&head, index + 1, 2, hanse_core::chain::Link::Blank);
     assert_eq!(founder.ledger.read(|state| state.head), expected);
 }
@@ -85,7 +85,7 @@ async fn a_voter_whose_engine_ended_is_replaced_although_its_member_does_well() 
         .await;
 }
 
-/// One thread and no file: what a simulator offers.
+/// A simulator offers only one thread and no file system.
 #[tokio::test]
 async fn a_ledger_needs_neither_a_second_thread_nor_a_file_system() {
     let key = key(1);
@@ -139,7 +139,7 @@ impl Directory for InMemory {
 async fn an_idle_leader_knows_that_it_is_still_heard() {
     let pipes = Pipes::default();
     let [founder, _second, _third] = three(&pipes).await;
-    // Growing ends with an entry of its own, which says that the old configuration is over.
+    // Adding voters ends with a separate entry that leaves the joint configuration.
     let growing = founder.ledger.raft().wait(Some(PATIENCE));
     let settled = growing.metrics(
         |metrics| {
@@ -219,7 +219,7 @@ async fn a_joiner_enters_by_snapshot_and_never_sees_the_history_behind_it() {
     let mut log = LogStore::open(&disk, FEDERATION, nodes[1], false).unwrap();
     let purged = log.get_log_state().await.unwrap().last_purged_log_id;
     let entries = log.try_get_log_entries(..).await.unwrap();
-    // Its own offer to vote is in the snapshot, so the log begins after it.
+    // The joiner's own `Volunteer` entry is in the snapshot, so the log begins after it.
     assert!(purged.unwrap().index() >= nodes[1].0);
     assert!(entries[0].log_id.index() > nodes[1].0);
 }
@@ -264,7 +264,7 @@ async fn a_leader_that_shuts_down_hands_over_first() {
     }
     let (led, leadership) = (founder.leads().await.term, founder.ledger.leadership());
     founder.stopped().await;
-    // It has voted for another one before it ended.
+    // The founder has voted for another candidate before it stopped.
     let term = leadership.borrow().term;
     assert!(term > led, "term {term} after {led}");
     let successor = until(second.ledger.leadership(), |leadership| {

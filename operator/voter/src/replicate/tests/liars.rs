@@ -19,7 +19,7 @@ async fn settled(pipes: &Pipes, level: Level) -> [Voter; 3] {
     voters
 }
 
-/// Calls member 2.
+/// Returns a client that calls member 2 with the key of `liar`.
 fn client(pipes: &Pipes, liar: &Voter) -> RaftClient<Channel> {
     let dialer = PipeDialer {
         pipes: pipes.clone(),

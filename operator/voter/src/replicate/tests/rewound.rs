@@ -12,7 +12,7 @@ use crate::replicate::{
     unfit::Unfit,
 };
 
-/// Makes `to` hold what `from` holds.
+/// Copies the files in `from` to `to`.
 fn copy(from: &Path, to: &Path) {
     for file in fs::read_dir(from).unwrap() {
         let file = file.unwrap();
@@ -35,7 +35,7 @@ async fn a_voter_that_lacks_what_it_acknowledged_is_found_by_itself_and_the_lead
     let third = Voter::open(&pipes, 3, node, disk, nobody()).await;
     let acknowledged = founder.asks(describe("south")).await;
     third.has_applied(acknowledged).await;
-    // It gets the next one only after its answer to this one has arrived.
+    // The voter gets the next entry only after the leader has received its acknowledgement of this entry.
     let next = founder.asks(describe("west")).await;
     third.has_applied(next).await;
     let disk = third.killed().await;

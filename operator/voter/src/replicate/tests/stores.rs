@@ -92,7 +92,7 @@ async fn what_was_appended_is_there_after_a_process_ends_without_closing_its_log
         assert_eq!(log.try_get_log_entries(0..9).await.unwrap(), before);
         let first = round * 2;
         log.blocking_append([blank(first)]).await.unwrap();
-        // Written with the next entries.
+        // The committed position is written with the next entries.
         let committed = Some(LogId::new(leader, first));
         log.save_committed(committed).await.unwrap();
         log.blocking_append([blank(first + 1)]).await.unwrap();
@@ -104,7 +104,7 @@ async fn what_was_appended_is_there_after_a_process_ends_without_closing_its_log
     assert_eq!(committed, Some(LogId::new(leader, 4)));
 }
 
-/// A directory whose `log.tail` fails to be flushed once, as a disk may that is full for a moment.
+/// A directory in which one write to `log.tail` fails, as on a disk that is briefly full.
 #[derive(Debug)]
 struct Unsteady {
     directory: FileDirectory,
@@ -210,10 +210,10 @@ fn a_replica_that_lost_its_log_or_its_snapshots_is_not_opened_as_an_empty_one() 
     std::fs::remove_file(directory.path().join("log.tail")).unwrap();
     assert_eq!(open(false), (lost.0.clone(), Ok(())));
     std::fs::remove_file(directory.path().join("log.redb")).unwrap();
-    // What was made by a process that ended before it wrote whose log it is.
+    // A log from a process that exited before it wrote the log's owner.
     drop(Store::open(&disk, "log.redb").unwrap());
     assert_eq!(open(false).0, lost.0);
-    // What was made by one that ended, or had no room, while it made the file.
+    // Files from a process that exited, or ran out of space, while it created them.
     for file in ["log.redb", "state.redb"] {
         std::fs::write(directory.path().join(file), vec![0; 8192]).unwrap();
     }

@@ -41,7 +41,7 @@ async fn one_of_three_replicas_goes_on_alone_with_all_that_it_has() {
         .unwrap()
     };
     let succession = go_on();
-    // As after a crash before it was known that the first attempt was complete.
+    // Repeat the recovery, as after a crash before the first attempt was recorded as complete.
     assert_eq!(go_on(), succession);
     assert_eq!(succession.by, key);
     assert!(succession.index >= before.0 + AHEAD);
@@ -58,7 +58,7 @@ async fn one_of_three_replicas_goes_on_alone_with_all_that_it_has() {
         (region.as_str(), found),
         ("north", Some::<Succession>(succession))
     );
-    // The numbers of its commands go on too: it was admitted and has volunteered.
+    // The member's sequence numbers continue too: it used two for its admission and its `Volunteer`.
     for _ in 0..2 {
         heir.sign(&describe("north"));
     }

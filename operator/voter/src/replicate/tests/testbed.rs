@@ -51,14 +51,14 @@ pub(super) const NOW_MS: i64 = 1_700_000_000_000;
 /// The longest wait in a test.
 pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
 
-/// Who listens at an address, until that is closed.
+/// The listener at one address, until it is closed.
 #[derive(Clone)]
 struct Door {
     visitors: mpsc::UnboundedSender<Pipe>,
     closed: CancellationToken,
 }
 
-/// The network: the door at each address.
+/// The network: the listener at each address.
 #[derive(Clone, Default)]
 pub(crate) struct Pipes(Arc<Mutex<BTreeMap<String, Door>>>);
 
@@ -176,7 +176,7 @@ pub(crate) fn newcomer(number: u8) -> Newcomer {
     }
 }
 
-/// What a member knows of voters that was told of none.
+/// Returns a `KnownVoters` that knows no voter.
 pub(super) fn nobody() -> KnownVoters {
     KnownVoters(Arc::new(|_| false))
 }
@@ -356,7 +356,7 @@ impl Voter {
             self.ledger.read(|state| state.voters == expected)
         })
         .await;
-        // The engine says so a moment later.
+        // The engine's metrics show the voters a moment later.
         let nodes = expected.iter().map(|node| node.0);
         let said = self.ledger.raft().wait(Some(PATIENCE));
         said.voter_ids(nodes, "these vote").await.unwrap();

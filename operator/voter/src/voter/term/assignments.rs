@@ -1,15 +1,14 @@
-//! The commands in which a plan goes to the ledger: one may have so many rows, and so many bytes.
+//! Splits a plan into commands, each within the limits for rows and bytes.
 
 use hanse_core::{
     command::{MAX_COMMAND_BYTES, PlacementChange},
     state::MAX_PLAN_ROWS,
 };
 
-/// The most bytes of one command's rows. Besides them it names its parts and what the plan was made on, in less than 200 bytes.
+/// The maximum bytes of one command's rows. The rest of the command, its field names and the basis of the plan, takes less than 200 bytes.
 const MAX_BYTES: usize = MAX_COMMAND_BYTES - 1_024;
 
-/// The rows of one command after the other, in the order of the plan. A row that is too large for any command is alone in one, so that the
-/// ledger refuses no other row with it.
+/// Yields the rows of each command, in the order of the plan. A row that is too large for any command gets a command of its own, so that the ledger rejects no other row with it.
 pub(super) fn of(mut plan: &[PlacementChange]) -> impl Iterator<Item = &[PlacementChange]> {
     std::iter::from_fn(move || {
         if plan.is_empty() {
@@ -21,8 +20,7 @@ pub(super) fn of(mut plan: &[PlacementChange]) -> impl Iterator<Item = &[Placeme
     })
 }
 
-/// How many rows the next command has, of one or more. What a workload loses and what it gets instead stay together, unless that is too
-/// much for one command: more urgent decisions may come between two.
+/// Returns the number of rows in the next command, at least one. The rows of a workload stay in one command if they fit, because more urgent decisions may come between two commands.
 fn first(plan: &[PlacementChange]) -> usize {
     let mut bytes = 0;
     let fitting = plan.iter().take(MAX_PLAN_ROWS).take_while(|row| {
@@ -58,7 +56,7 @@ mod tests {
 
     use super::*;
 
-    /// A row of this workload with a reason of so many bytes.
+    /// Returns a row for `workload` whose reason has a message of `bytes` bytes.
     fn row(workload: usize, bytes: usize) -> PlacementChange {
         PlacementChange {
             workload: format!("acme/shop/w{workload}").parse().unwrap(),
@@ -75,7 +73,7 @@ mod tests {
         }
     }
 
-    /// How many rows each command has. Together they are the plan.
+    /// Returns the number of rows in each command, and asserts that the commands add up to the plan.
     fn counts(plan: &[PlacementChange]) -> Vec<usize> {
         let all: Vec<_> = of(plan).collect();
         assert_eq!(all.concat(), plan);

@@ -1,4 +1,4 @@
-//! When the federation is raised to a newer level (docs/adr/0020).
+//! Raises the federation to a newer level (docs/adr/0020).
 
 use hanse_core::{command::Command, level};
 use tracing::info;
