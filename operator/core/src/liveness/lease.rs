@@ -50,7 +50,7 @@ pub const STOP_CALLS: Duration = Duration::from_secs(5);
 /// The maximum number of leases that expire in one command, so that its log entry does not delay the next entry.
 pub const MAX_DUE: usize = 1_000;
 
-/// Returns the time from the revocation of a lease until a well-behaved member has certainly stopped its `Single` workloads, if their pods terminate within `grace`: `(lease + calls + grace) × (1 + ρ) / (1 − ρ)`, where ρ is the tolerated error of a clock's rate (DESIGN, section 7). The member measures the sum on its own clock from sending a heartbeat; the result is on the leader's clock.
+/// Returns the time from the revocation of a lease until a well-behaved member has certainly stopped its `Single` workloads, if their pods terminate within `grace`: `(lease + calls + grace) × (1 + ρ) / (1 − ρ)`, where ρ is the tolerated error of a clock's rate. The member measures the sum on its own clock from sending a heartbeat; the result is on the leader's clock.
 #[must_use]
 pub fn fence_after_revocation(lease: Duration, grace: Duration) -> Duration {
     on_the_slowest_clock(lease + STOP_CALLS + grace)
@@ -148,7 +148,7 @@ impl Deadline {
 }
 
 impl Lessor {
-    /// Starts a term as leader. `predecessor` is the previous leader, if known. Every member gets a full lease plus [`ACKNOWLEDGES_FOR`], the time for which the previous leader may have granted leases after this election. The lease is the longest that this federation ever had, because the previous leader may have granted that length. The predecessor is suspected from the start, because it was silent for an election timeout. Members that an earlier leader suspected also stay suspected until their heartbeats arrive.
+    /// Starts a term as leader. `predecessor` is the previous leader, if known. Every member gets a full lease plus [`ACKNOWLEDGES_FOR`], the time for which the previous leader may have granted leases after this election. The lease is the longest that may still be running, because the previous leader may have granted that length. The predecessor is suspected from the start, because it was silent for an election timeout. Members that an earlier leader suspected also stay suspected until their heartbeats arrive.
     pub fn lead(&mut self, now: Duration, state: &State, predecessor: Option<Predecessor<'_>>) {
         *self = Self {
             granted_since: (state.timings_since, now),

@@ -1,7 +1,7 @@
 //! The voter's side of members' streams: receives heartbeats and commands, sends acknowledgements, outcomes and slices.
 //!
 //! ```text
-//!  Attach ──► is this node the leader? ──yes──► session: three tasks around one stream
+//!  Attach ──► is this node the leader? ──yes──► session: concurrent jobs on one stream, such as
 //!                        │                          inbound   heartbeat → lessor, acknowledge; reports → standing
 //!                        no                         commands  one after the other → ledger → outcome
 //!                        ▼                          slices    on every change: what is new for this member
